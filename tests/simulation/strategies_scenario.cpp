@@ -7,6 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 #include "strategies_models.hpp"
 
@@ -31,14 +32,14 @@ public:
         : random_(options.seed, "strategies"), nodes_(random_.between(2, strategy_writers_max)),
           is_persistent_(random_.below(2) == 0), is_on_all_nodes_(random_.below(2) == 0),
           has_faults_(!options.without_faults),
-          world_(options.seed, options.adjusted(draw_plan()), options.journal) {
+          cluster_(options.seed, options.adjusted(draw_plan()), options.journal) {
         for (std::size_t index = 0; index < nodes_; ++index) {
-            world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
+            add_machine(index);
         }
     }
 
     [[nodiscard]] net::sim::outcome run() {
-        world_.run_for(2s);
+        cluster_.world.run_for(2s);
         for (std::uint64_t rounds = random_.between(3, 6); rounds > 0; --rounds) {
             play_round();
         }
@@ -48,7 +49,7 @@ public:
         for (const auto& [field, reason] : violations_) {
             failure += (failure.empty() ? "" : "; ") + field + ": " + reason;
         }
-        net::sim::outcome found = net::sim::conclude(world_, failure);
+        net::sim::outcome found = net::sim::conclude(cluster_.world, failure);
         found.about = std::to_string(nodes_) + " nodes" + (is_persistent_ ? ", persistent" : "") +
                       (is_on_all_nodes_ ? ", on all nodes" : "");
         found.tallies = confirmed_;
@@ -67,15 +68,10 @@ private:
     // --- Processes.
 
     [[nodiscard]] replication::node_options options_of(std::size_t index) const {
-        replication::node_options options;
-        options.id = node_id(index + 1);
-        options.cluster = "strategies";
-        options.secret = "a secret of some length";
-        options.security.frames = replication::frame_authentication::off;
-        options.listen = net::endpoint::any_v4(7000);
+        replication::node_options options =
+            scenario_options("strategies", node_id(index + 1), test_cluster::addresses(nodes_));
         for (node_id id = 1; id <= nodes_; ++id) {
             options.members.push_back(id);
-            options.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         options.directory = "/";
         options.field_shards = 1;
@@ -85,13 +81,16 @@ private:
         return options;
     }
 
-    net::task<> run_process(net::sim::node* on, std::size_t index) {
+    void add_machine(std::size_t index) {
         namespace agents = replication::agents;
-        const agents::policy tier = is_persistent_ ? agents::policy::persistent : agents::policy::crdt;
-        replication::node self(on->here(), options_of(index),
-                               strategy_schema(is_on_all_nodes_ ? tier.on_all_nodes() : tier));
-        const strategy_client client{self, index, random_};
-        co_await net::with_scope(&strategies_run::serve, this, client);
+        test_node& own = cluster_.add(options_of(index), net::sim::node::silent());
+        own.declare = [this](agents::schema& kinds) {
+            const agents::policy tier = is_persistent_ ? agents::policy::persistent : agents::policy::crdt;
+            kinds = strategy_schema(is_on_all_nodes_ ? tier.on_all_nodes() : tier);
+        };
+        own.serve = [this, index](replication::node& self) {
+            return net::with_scope(&strategies_run::serve, this, strategy_client{self, index, random_});
+        };
     }
 
     static net::task<> serve(net::scope& children, strategies_run* all, strategy_client client) {
@@ -128,7 +127,7 @@ private:
 
     // --- Events.
 
-    [[nodiscard]] net::sim::node& machine(std::size_t index) const { return *world_.nodes()[index]; }
+    [[nodiscard]] net::sim::node& machine(std::size_t index) const { return cluster_[index + 1].machine(); }
 
     void play_round() {
         constexpr std::array<net::nanoseconds, 5> pauses{0ms, 100us, 1ms, 10ms, 100ms};
@@ -137,11 +136,11 @@ private:
         steps_allowed_ += steps;
         const net::nanoseconds length = 20ms + pause_max_ * steps;
         const net::nanoseconds before_fault(random_.between(0, length.count()) * random_.below(2));
-        world_.run_for(before_fault);
+        cluster_.world.run_for(before_fault);
         if (has_faults_) {
             disturb();
         }
-        world_.run_for(length - before_fault + std::chrono::milliseconds(random_.between(0, 2'000)));
+        cluster_.world.run_for(length - before_fault + std::chrono::milliseconds(random_.between(0, 2'000)));
     }
 
     void disturb() {
@@ -158,12 +157,12 @@ private:
     /// Only a persistent field promises to survive a power failure.
     void restart(net::sim::node& victim) {
         if (is_persistent_) {
-            world_.lose_power(victim);
+            cluster_.world.lose_power(victim);
         } else {
-            world_.stop(victim);
+            cluster_.world.stop(victim);
         }
-        (void)world_.run_until([&] { return !victim.is_up(); }, 60s);
-        world_.start(victim);
+        (void)cluster_.world.run_until([&] { return !victim.is_up(); }, 60s);
+        cluster_.world.start(victim);
     }
 
     /// Divides the nodes into up to three sides.
@@ -174,7 +173,7 @@ private:
             sides.push_back(random_.below(3));
             for (std::size_t other = 0; other < one; ++other) {
                 if (sides[one] != sides[other]) {
-                    world_.cut(machine(one), machine(other));
+                    cluster_.world.cut(machine(one), machine(other));
                     cuts_.emplace_back(one, other);
                 }
             }
@@ -183,7 +182,7 @@ private:
 
     void heal() {
         for (const auto& [one, other] : std::exchange(cuts_, {})) {
-            world_.heal(machine(one), machine(other));
+            cluster_.world.heal(machine(one), machine(other));
         }
     }
 
@@ -202,12 +201,12 @@ private:
 
     void converge() {
         is_final_ = true;
-        world_.calm();
+        cluster_.world.calm();
         // Equal values do not prove that all writes have arrived, so the final reads come later.
-        world_.run_for(20s);
+        cluster_.world.run_for(20s);
         is_settled_ = true;
         shown_.clear();
-        world_.run_for(1s);
+        cluster_.world.run_for(1s);
         if (const strategy_model* const field = divergent()) {
             violations_.emplace(field->name(), "the nodes read different values, 20 s after the last fault");
         }
@@ -231,7 +230,7 @@ private:
     std::map<std::string, std::uint64_t> confirmed_;
     std::map<std::string, std::string> violations_;
     // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    test_cluster cluster_;
 };
 
 } // namespace
