@@ -1,11 +1,9 @@
 #include "raft_cluster.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
@@ -14,7 +12,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -57,63 +54,20 @@ namespace {
 
 } // namespace
 
-struct raft_cluster::machine {
-    replication::node_options options;
-    net::sim::node* node = nullptr;
-    /// The damage to inflict on the disk at the next start.
-    bool has_empty_disk = false;
-    bool has_changed_byte = false;
-    process* running = nullptr;
-};
-
-struct raft_cluster::process {
-    process(raft_cluster& all, net::loop& here, const replication::node_options& options)
-        : id(options.id), state(std::make_shared<register_file>(
-                              all.shape_.filler_bytes,
-                              [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
-                                  all.clients_.note_applied(node, index, hash);
-                              })),
-          peer(here, {}, options), group(peer.open_group("registers", state)) {
-        group.follow_members(0);
-    }
-
-    const node_id id;
-    std::shared_ptr<register_file> state;
-    replication::node peer;
-    raft::group group;
-    /// Set to make this process request a random change of the group.
-    net::event change_wanted;
-};
-
 raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                            net::sim::journal_sink journal)
     : shape_(std::move(shape)), random_(seed, "raft"), clients_(world_),
       world_(seed, options, std::move(journal)) {
-    std::vector<std::string> addresses;
-    for (std::size_t index = 1; index <= shape_.nodes; ++index) {
-        addresses.push_back("10.0.0." + std::to_string(index) + ":7000");
-    }
-    for (std::size_t index = 1; index <= shape_.nodes; ++index) {
-        machine& made = *machines_.emplace_back(std::make_unique<machine>());
-        made.options.id = node_id(index);
-        made.options.cluster = "raft";
-        made.options.secret = "a secret of some length";
-        made.options.security.frames = replication::frame_authentication::off;
-        made.options.listen = net::endpoint::any_v4(7000);
-        made.options.peers = addresses;
-        replication::testing::set_options(made.options, shape_.service);
-        made.options.life.handover_max = 100ms;
-        made.node = &world_.add_node([this, &made](net::sim::node& on) { return run(&on, &made); });
+    for (node_id id = 1; id <= shape_.nodes; ++id) {
+        add_machine(id);
     }
 }
 
-raft_cluster::~raft_cluster() = default;
-
 const std::vector<raft_safety::member>& raft_cluster::running() const {
     running_.clear();
-    for (const auto& each : machines_) {
-        if (each->running != nullptr && each->running->group.core() != nullptr) {
-            running_.push_back(each->running->group.core());
+    for (const host& each : machines_) {
+        if (each.core() != nullptr) {
+            running_.push_back(each.core());
         }
     }
     return running_;
@@ -139,63 +93,84 @@ void raft_cluster::run_for(net::nanoseconds time) {
 
 // --- Processes.
 
-net::task<> raft_cluster::run(net::sim::node* on, machine* self) {
-    if (self->has_empty_disk) {
-        co_await remove_all_files();
-    } else if (self->has_changed_byte) {
-        co_await change_byte();
-    }
-    self->has_empty_disk = self->has_changed_byte = false;
-    process own(*this, on->here(), self->options);
-    self->running = &own;
-    const replication::scope_exit guard([self] { self->running = nullptr; });
-    co_await net::with_scope(&raft_cluster::serve, this, &own);
+void raft_cluster::add_machine(node_id id) {
+    host& own = machines_.emplace_back();
+    own.options = scenario_options("raft", id, test_cluster::addresses(shape_.nodes));
+    replication::testing::set_options(own.options, shape_.service);
+    own.options.life.handover_max = 100ms;
+    own.prepare = [this, &own] {
+        return inflict_damage(own);
+    };
+    own.serve = [this, &own](replication::node&) {
+        open_group(own);
+        return net::with_scope(&raft_cluster::serve, this, std::ref(own));
+    };
+    world_.add_node(own.program());
 }
 
-net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, process* own) {
-    children.spawn(own->peer.run());
+net::task<> raft_cluster::inflict_damage(host& own) {
+    if (own.has_empty_disk) {
+        co_await remove_all_files();
+    } else if (own.has_changed_byte) {
+        co_await change_byte();
+    }
+    own.has_empty_disk = own.has_changed_byte = false;
+}
+
+void raft_cluster::open_group(host& own) {
+    own.state = std::make_shared<register_file>(shape_.filler_bytes,
+                                                [this, &own](raft::log_index index, std::uint64_t hash) {
+                                                    clients_.note_applied(own.options.id, index, hash);
+                                                });
+    own.group = own->open_group("registers", own.state);
+    own.group->follow_members(0);
+    own.change_wanted = &own.keep<net::event>();
+}
+
+net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, host& own) {
+    children.spawn(own->run());
     children.spawn(all->administer(own));
     children.spawn(all->make_change(own));
-    children.spawn(all->clients_.use(own->group, own->state.get()));
-    children.spawn(all->clients_.use(own->group, own->state.get()));
-    children.spawn(all->clients_.resolve(own->group));
-    children.spawn(all->clients_.watch(own->group));
+    children.spawn(all->clients_.use(*own.group, own.state.get()));
+    children.spawn(all->clients_.use(*own.group, own.state.get()));
+    children.spawn(all->clients_.resolve(*own.group));
+    children.spawn(all->clients_.watch(*own.group));
     co_await children.join();
 }
 
-net::task<> raft_cluster::administer(process* own) {
+net::task<> raft_cluster::administer(host& own) {
     for (;;) {
         co_await net::sleep_for(50ms);
-        if (own->id == 1 && !is_bootstrapped_) {
-            const std::error_code failure = co_await attempt(own->group.bootstrap());
+        if (own.options.id == 1 && !is_bootstrapped_) {
+            const std::error_code failure = co_await attempt(own.group->bootstrap());
             is_bootstrapped_ = !failure || failure == replication::errc::invalid_request;
         }
         for (node_id node = 1; node <= shape_.nodes && adds_members_; ++node) {
-            const raft::consensus* const core = own->group.core();
+            const raft::consensus* const core = own.group->core();
             if (core != nullptr && core->leading() != nullptr &&
                 find_node(core->log().members().voters, node) == nullptr) {
-                co_await attempt(own->group.add_member(node, raft::member_kind::voter, 0, 500ms));
+                co_await attempt(own.group->add_member(node, raft::member_kind::voter, 0, 500ms));
             }
         }
     }
 }
 
-net::task<> raft_cluster::make_change(process* own) {
+net::task<> raft_cluster::make_change(host& own) {
     for (;;) {
-        co_await own->change_wanted.wait();
+        co_await own.change_wanted->wait();
         const node_id node = node_id(1 + random_.below(shape_.nodes));
         const auto priority = static_cast<std::uint32_t>(random_.below(4) / 3);
-        const bool may_shrink = own->group.status().members.voters.size() > (shape_.nodes + 1) / 2;
+        const bool may_shrink = own.group->status().members.voters.size() > (shape_.nodes + 1) / 2;
         const std::uint64_t luck = random_.below(may_shrink ? 6 : 4);
         if (luck < 2) {
-            co_await attempt(own->group.transfer(node, 1s));
+            co_await attempt(own.group->transfer(node, 1s));
         } else if (luck == 5) {
-            co_await attempt(own->group.remove_member(node, 1s));
+            co_await attempt(own.group->remove_member(node, 1s));
         } else {
             const raft::member_kind kind = luck == 4 ? raft::member_kind::learner : raft::member_kind::voter;
-            co_await attempt(own->group.add_member(node, kind, priority, 1s));
+            co_await attempt(own.group->add_member(node, kind, priority, 1s));
         }
-        own->change_wanted.reset();
+        own.change_wanted->reset();
     }
 }
 
@@ -220,31 +195,31 @@ net::task<> raft_cluster::change_byte() {
 
 // --- Events.
 
-raft_cluster::machine& raft_cluster::any_machine() {
-    return *machines_[random_.below(machines_.size())];
+raft_cluster::host& raft_cluster::any_machine() {
+    return machines_[random_.below(machines_.size())];
 }
 
 void raft_cluster::disturb_members() {
-    if (const machine& chosen = any_machine(); chosen.running != nullptr) {
-        chosen.running->change_wanted.set();
+    if (const host& chosen = any_machine(); chosen.is_running()) {
+        chosen.change_wanted->set();
     }
 }
 
 void raft_cluster::damage_disk(bool loses_all) {
     if (run_until([this] { return is_settled(); }, 100ms)) {
-        machine& victim = any_machine();
-        world_.lose_power(*victim.node);
+        host& victim = any_machine();
+        world_.lose_power(victim.machine());
         (loses_all ? victim.has_empty_disk : victim.has_changed_byte) = true;
     }
 }
 
 void raft_cluster::stop_one() {
-    world_.stop(*any_machine().node);
+    world_.stop(any_machine().machine());
 }
 
 void raft_cluster::start_all() {
-    for (const auto& each : machines_) {
-        world_.start(*each->node);
+    for (const host& each : machines_) {
+        world_.start(each.machine());
     }
 }
 
@@ -260,11 +235,11 @@ bool raft_cluster::is_complete() const {
 
 raft_cluster::link_traffic raft_cluster::received_bytes() const {
     link_traffic found;
-    for (const auto& each : machines_) {
-        if (each->running != nullptr && each->running->group.core() != nullptr) {
-            const replication::node_status status = each->running->peer.status();
+    for (const host& each : machines_) {
+        if (each.core() != nullptr) {
+            const replication::node_status status = each->status();
             for (const replication::link_status& link : status.links) {
-                found[{each->options.id, link.peer.node}] = link.received_bytes;
+                found[{each.options.id, link.peer.node}] = link.received_bytes;
             }
         }
     }
@@ -301,26 +276,24 @@ bool raft_cluster::has_leader() const {
 
 bool raft_cluster::is_settled() const {
     return running().size() == shape_.nodes && is_complete() &&
-           std::ranges::all_of(machines_, [&](const auto& each) {
-               const raft::consensus& core = *each->running->group.core();
-               const process& first = *machines_.front()->running;
+           std::ranges::all_of(machines_, [&](const host& each) {
+               const raft::consensus& core = *each.core();
+               const host& first = machines_.front();
                return core.leader() && core.log().members().is_voter(core.self()) &&
-                      !core.log().members().is_joint() &&
-                      each->running->group.applied() == core.log().last() &&
-                      core.log().last() == first.group.applied() &&
-                      each->running->state->hash == first.state->hash;
+                      !core.log().members().is_joint() && each.group->applied() == core.log().last() &&
+                      core.log().last() == first.group->applied() && each.state->hash == first.state->hash;
            });
 }
 
 std::string raft_cluster::describe() const {
     std::string text;
-    for (const auto& each : machines_) {
-        text += "node " + std::to_string(each->options.id);
-        if (each->running == nullptr || each->running->group.core() == nullptr) {
+    for (const host& each : machines_) {
+        text += "node " + std::to_string(each.options.id);
+        if (each.core() == nullptr) {
             text += " is down; ";
             continue;
         }
-        const raft::group_status status = each->running->group.status();
+        const raft::group_status status = each.group->status();
         text += "/" + std::to_string(status.self.disk % 100) + " " + std::string(to_string(status.role)) +
                 " of term " + std::to_string(status.term.value) + ", led by " +
                 std::to_string(status.leader.node) + ", applied " + std::to_string(status.applied.value) +

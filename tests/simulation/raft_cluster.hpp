@@ -1,6 +1,7 @@
 // Simulated nodes that form a Raft group, with clients on every node.
 #pragma once
 
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
@@ -8,12 +9,15 @@
 
 #include "raft_clients.hpp"
 #include "raft_safety.hpp"
+#include "scenario_nodes.hpp"
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -35,10 +39,6 @@ class raft_cluster {
 public:
     raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                  net::sim::journal_sink journal);
-
-    raft_cluster(const raft_cluster&) = delete;
-    raft_cluster& operator=(const raft_cluster&) = delete;
-    ~raft_cluster();
 
     [[nodiscard]] net::sim::world& world() noexcept { return world_; }
 
@@ -96,22 +96,35 @@ public:
     [[nodiscard]] std::string describe() const;
 
 private:
-    struct process;
-    struct machine;
+    struct host : test_node {
+        /// Null unless the node and its Raft service run.
+        [[nodiscard]] raft_safety::member core() const { return is_running() ? group->core() : nullptr; }
 
-    [[nodiscard]] net::task<> run(net::sim::node* on, machine* self);
-    [[nodiscard]] static net::task<> serve(net::scope& children, raft_cluster* all, process* own);
+        /// The damage to inflict on the disk at the next start.
+        bool has_empty_disk = false;
+        bool has_changed_byte = false;
+        /// The other members are valid while the node runs.
+        std::shared_ptr<register_file> state;
+        std::optional<replication::raft::group> group;
+        /// Set to make the process request a random change of the group.
+        net::event* change_wanted = nullptr;
+    };
+
+    void add_machine(node_id id);
+    [[nodiscard]] net::task<> inflict_damage(host& own);
+    void open_group(host& own);
+    [[nodiscard]] static net::task<> serve(net::scope& children, raft_cluster* all, host& own);
     /// Founds the group on the first node, and adds the others.
-    [[nodiscard]] net::task<> administer(process* own);
-    [[nodiscard]] net::task<> make_change(process* own);
+    [[nodiscard]] net::task<> administer(host& own);
+    [[nodiscard]] net::task<> make_change(host& own);
     [[nodiscard]] net::task<> change_byte();
-    [[nodiscard]] machine& any_machine();
+    [[nodiscard]] host& any_machine();
     /// Returns the members whose service is running.
     [[nodiscard]] const std::vector<raft_safety::member>& running() const;
 
     raft_shape shape_;
     net::sim::random_source random_;
-    std::vector<std::unique_ptr<machine>> machines_;
+    std::deque<host> machines_;
     raft_clients clients_;
     raft_safety safety_;
     std::string violation_;
