@@ -2,10 +2,8 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "base/failure.hpp"
-#include "cluster_run.hpp"
 #include "packing.hpp"
 
 #include <algorithm>
@@ -16,13 +14,13 @@ namespace phoenix::simulation {
 namespace {
 
 [[nodiscard]] net::task<> serve_placed(net::scope& children, placed_machine* self) {
-    if (self->on_start) {
-        self->on_start(children);
+    if (self->spawn_clients) {
+        self->spawn_clients(children);
     }
-    co_await self->running->run();
+    co_await self->get()->run();
 }
 
-[[nodiscard]] net::task<> run_placed(net::sim::node* on, placed_machine* self) {
+[[nodiscard]] net::task<> wait_for_directory(const placed_machine* self) {
     for (bool is_ready = self->options.directory.size() <= 1; !is_ready;) {
         const std::string failure =
             co_await replication::failure_of(ensure_directory(self->options.directory));
@@ -30,16 +28,6 @@ namespace {
         const std::chrono::milliseconds pause(is_ready ? 0 : 100);
         co_await net::sleep_for(pause);
     }
-    replication::node peer(on->here(), self->types, self->options);
-    self->placed.emplace(peer, self->layout);
-    self->running = &peer;
-    const replication::scope_exit guard([self] {
-        if (self->on_end) {
-            self->on_end();
-        }
-        self->running = nullptr;
-    });
-    co_await net::with_scope(&serve_placed, self);
 }
 
 } // namespace
@@ -54,21 +42,17 @@ placed_service::placed_service(replication::node& node, const replication::keysp
 placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
     types.add<crdt::pn_counter>("pn_counter");
     types.add<placed_text>("text");
-    options.id = id;
+    options = scenario_options("placement", id,
+                               test_cluster::addresses(std::max<std::uint64_t>(id, initial_members)));
+    std::erase(options.peers, test_cluster::address_of(id));
     vary_packing(options);
-    options.cluster = "placement";
-    options.secret = "a secret of some length";
-    options.security.frames = replication::frame_authentication::off;
-    options.listen = net::endpoint::any_v4(7000);
-    for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, initial_members); ++other) {
-        if (other != id) {
-            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-        }
-    }
-}
-
-void placed_machine::start_in(net::sim::world& world, const net::loop_options& loop) {
-    node = &world.add_node([this](net::sim::node& on) { return run_placed(&on, this); }, loop);
+    prepare = [this] {
+        return wait_for_directory(this);
+    };
+    serve = [this](replication::node& peer) {
+        placed.emplace(peer, layout);
+        return net::with_scope(&serve_placed, this);
+    };
 }
 
 } // namespace phoenix::simulation

@@ -114,13 +114,13 @@ private:
         if (keeps_members_) {
             made.options.tuning.loading.links_max = made.options.tuning.loading.links_max_beside_open = 1h;
         }
-        made.on_start = [this, &made](net::scope& children) {
-            children.spawn(forgetters_[made.options.id].run(made.node, made.running));
+        made.spawn_clients = [this, &made](net::scope& children) {
+            children.spawn(forgetters_[made.options.id].run(&made.machine(), made.get()));
         };
         made.on_end = [this, &made] {
             count_crash(made);
         };
-        made.start_in(world_);
+        world_.add_node(made.program());
     }
 
     [[nodiscard]] placed_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
@@ -149,29 +149,29 @@ private:
     void remove_members(bool has_orderly_stops) {
         if (leaver_ == nullptr && random_.below(150) == 0) {
             leaver_ = &any_machine();
-            world_.kill(*leaver_->node);
+            world_.kill(leaver_->machine());
         }
         // This succeeds only for a node that is down or cut off. The member lists then differ.
-        if (const placed_machine& by = any_machine(); by.running != nullptr && random_.below(4) == 0) {
+        if (const placed_machine& by = any_machine(); by.is_running() && random_.below(4) == 0) {
             forgetters_[by.options.id].request(any_machine().options.id);
         }
         if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
-            random_.below(50) == 0 ? world_.stop(*chosen.node) : world_.start(*chosen.node);
+            random_.below(50) == 0 ? world_.stop(chosen.machine()) : world_.start(chosen.machine());
         }
     }
 
     void submit(placed_machine& on) {
         const std::size_t key = random_.below(placed_keys);
-        if (on.running == nullptr || !violation_.empty()) {
+        if (!on.is_running() || !violation_.empty()) {
             return;
         }
         const net::nanoseconds timeout =
             is_calm_ ? 10s : std::chrono::milliseconds(random_.between(5, 1'000));
         if (!is_calm_ && random_.below(4) == 0) {
-            on.node->here().spawn(read(&*on.placed, key, timeout));
+            on.machine().here().spawn(read(&*on.placed, key, timeout));
         } else if (writes_[key].size() < digits_per_key) {
             writes_[key].emplace_back();
-            on.node->here().spawn(write(&*on.placed, key, writes_[key].size() - 1, timeout));
+            on.machine().here().spawn(write(&*on.placed, key, writes_[key].size() - 1, timeout));
         }
     }
 
@@ -206,9 +206,8 @@ private:
     // --- The judge.
 
     [[nodiscard]] static std::int64_t value_at(const placed_machine& each, std::size_t key) {
-        const auto* const found = each.running != nullptr
-                                      ? each.placed->space.find_here<crdt::pn_counter>(placed_key(key))
-                                      : nullptr;
+        const auto* const found =
+            each.is_running() ? each.placed->space.find_here<crdt::pn_counter>(placed_key(key)) : nullptr;
         return found != nullptr ? found->value() : 0;
     }
 
@@ -272,13 +271,13 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->admin().is_fenced()) {
-            world_.kill(*each.node); // it started with a clock that was behind
-        } else if (each.running != nullptr && leaver_ != nullptr) {
+        if (each.is_running() && each->admin().is_fenced()) {
+            world_.kill(each.machine()); // it started with a clock that was behind
+        } else if (each.is_running() && leaver_ != nullptr) {
             forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
-            each.running->admin().stop_dialling("10.0.0." + std::to_string(leaver_->options.id) + ":7000");
+            each->admin().stop_dialling(leaver_->address());
         }
-        world_.start(*each.node);
+        world_.start(each.machine());
     }
 
     [[nodiscard]] std::string find_unfinished() const {
@@ -287,7 +286,7 @@ private:
             if (&each == leaver_) {
                 continue;
             }
-            if (each.running == nullptr || each.running->admin().is_fenced() ||
+            if (!each.is_running() || each->admin().is_fenced() ||
                 !each.placed->space.status().is_settled()) {
                 return "node " + std::to_string(each.options.id) + " does not settle";
             }

@@ -52,7 +52,7 @@ public:
         settle();
         preload();
         for (placed_machine& each : machines_) {
-            each.node->here().spawn(keep_writing(&each));
+            each.machine().here().spawn(keep_writing(&each));
         }
         world_.run_for(200ms);
     }
@@ -60,13 +60,13 @@ public:
     void add_machine() {
         placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), rebalance_founders);
         made.options.links.compression = replication::link_compression::none;
-        made.start_in(world_);
+        world_.add_node(made.program());
     }
 
     /// Runs until all nodes have settled, or for a minute. Returns false in the latter case.
     bool settle() {
         const auto is_settled = [](const placed_machine& each) {
-            return each.running != nullptr && each.placed->space.status().is_settled();
+            return each.is_running() && each.placed->space.status().is_settled();
         };
         for (const net::nanoseconds deadline = world_.elapsed() + 60s; world_.elapsed() < deadline;) {
             world_.run_for(10ms);
@@ -147,7 +147,7 @@ private:
         while (started_ < preloaded_keys) {
             std::string key = next_key();
             placed_machine& holder = machines_[space.status(space.shard_of(key)).replicas[started_ % 3] - 1];
-            holder.node->here().spawn(write(&*holder.placed, std::move(key)));
+            holder.machine().here().spawn(write(&*holder.placed, std::move(key)));
         }
         while (acknowledged_.size() + failures_ < preloaded_keys) {
             world_.run_for(100ms);
@@ -157,7 +157,7 @@ private:
     /// Starts writes at a fixed rate, so that both runs have the same load however long a write takes.
     [[nodiscard]] net::task<> keep_writing(placed_machine* on) {
         while (is_loaded_) {
-            on->node->here().spawn(write(&*on->placed, next_key()));
+            on->machine().here().spawn(write(&*on->placed, next_key()));
             co_await net::sleep_for(load_interval);
         }
     }

@@ -77,7 +77,7 @@ shards_ledger::client shards_ledger::connect(placed_machine& machine) {
                 "remove", [this, &machine](const replication::operation_call& call) {
                     removal& wanted = removals_.at(crdt::decode<std::uint64_t>(call.argument));
                     apply(wanted, call.objects);
-                    machine.node->note(fmt::format("removes {} from {}", wanted.found, call.key));
+                    machine.note(fmt::format("removes {} from {}", wanted.found, call.key));
                     return replication::operation_effect();
                 })};
 }
@@ -158,9 +158,8 @@ net::task<bool> shards_ledger::add(client from, object& to, replication::consist
     if (result) {
         added.added = promise_of(began, level, result.value);
     }
-    from.machine->node->note(fmt::format("item {} of {} in shard {}: {}", index, to.key,
-                                         space.shard_of(to.key),
-                                         result ? to_string(result.value) : result.reason));
+    from.machine->note(fmt::format("item {} of {} in shard {}: {}", index, to.key, space.shard_of(to.key),
+                                   result ? to_string(result.value) : result.reason));
     co_return result.is_ok();
 }
 
@@ -182,7 +181,7 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
     // So it may if those nodes are excluded, or lose their disks.
     only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1 ||
                        from.machine->options.gc.pinned_bytes_max != 0;
-    from.machine->node->note(fmt::format("{} is renewed: {}", made.key, !only.may_be_gone));
+    from.machine->note(fmt::format("{} is renewed: {}", made.key, !only.may_be_gone));
     co_return renewed.is_ok();
 }
 
@@ -197,7 +196,7 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     const auto result = co_await replication::unstable::raw(space).call_raw(
         from.remove, replication::operation_kind::shrink, target.key, argument, level, timeout, usual);
     if (result) {
-        from.machine->node->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
+        from.machine->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {
             if (target.kind != object_kind::archive) {
                 target.items.at(index).removed = promise_of(began, level, result.value.acknowledged);
@@ -246,8 +245,8 @@ net::task<bool> shards_ledger::check_read(client from, const object& wanted, boo
         const auto set = co_await space.read<element_set>(wanted.key, level, timeout);
         found = {set, content_of(set.value)};
     }
-    from.machine->node->note(fmt::format("reads {} in shard {}: {}", wanted.key, space.shard_of(wanted.key),
-                                         found ? fmt::format("{}", found.value) : found.reason));
+    from.machine->note(fmt::format("reads {} in shard {}: {}", wanted.key, space.shard_of(wanted.key),
+                                   found ? fmt::format("{}", found.value) : found.reason));
     if (found) {
         judge(wanted, found.value, expected);
     }
@@ -276,11 +275,11 @@ net::task<bool> shards_ledger::list(client from) {
 
 net::task<bool> shards_ledger::back_up(client from) {
     const moment began = now();
-    std::string error = co_await replication::failure_of(save_shards(*from.machine->running));
+    std::string error = co_await replication::failure_of(save_shards(**from.machine));
     if (error.empty()) {
         error = co_await replication::failure_of(check_backup(from, began));
     }
-    from.machine->node->note("backup: " + (error.empty() ? "done" : error));
+    from.machine->note("backup: " + (error.empty() ? "done" : error));
     co_return error.empty();
 }
 
@@ -306,8 +305,8 @@ net::task<> shards_ledger::check_backup(client from, moment began) {
 }
 
 net::task<bool> shards_ledger::restore(client from) {
-    const std::string error = co_await replication::failure_of(restore_archives(*from.machine->running));
-    from.machine->node->note("restore: " + (error.empty() ? "done" : error));
+    const std::string error = co_await replication::failure_of(restore_archives(**from.machine));
+    from.machine->note("restore: " + (error.empty() ? "done" : error));
     co_return error.empty();
 }
 
@@ -410,7 +409,7 @@ bool shards_ledger::is_kept(const object& in, std::size_t index) const {
                 losses_, [&](const loss& each) { return each.node == node && each.time > given.began; })) {
             return false;
         }
-        if (const placed_machine& machine = *machines_.at(node); machine.running != nullptr) {
+        if (const placed_machine& machine = *machines_.at(node); machine.is_running()) {
             return read_here(machine.placed->space, in).contains(index);
         }
         const auto& seen = last_seen_.at(node);

@@ -155,7 +155,7 @@ private:
         made.types.add<shards_ledger::element_set>();
         configure(made.options);
         configure_members();
-        made.on_start = [this, &made](net::scope& children) {
+        made.spawn_clients = [this, &made](net::scope& children) {
             const shards_ledger::client client = ledger_.connect(made);
             children.spawn(use(made, client));
             children.spawn(keep_backups(made, client));
@@ -166,9 +166,7 @@ private:
             ledger_.disconnect(made);
         };
         made.emptied_at = ledger_.now();
-        net::loop_options loop;
-        loop.log.sink = nullptr;
-        made.start_in(world_, loop);
+        world_.add_node(made.program());
     }
 
     void configure(replication::node_options& options) {
@@ -200,7 +198,7 @@ private:
             options.tuning.keyspaces.log_bytes_max = 0;
         }
         if (list_ == list_kind::raft) {
-            options.raft_members = {.address = fmt::format("10.0.0.{}:7000", std::uint64_t{options.id}),
+            options.raft_members = {.address = test_cluster::address_of(options.id),
                                     .may_vote = options.id <= shards_founders};
             options.bootstrap_expect = shards_founders;
             options.bootstrap_delay = 0s; // the founders never lose their disks
@@ -286,12 +284,12 @@ private:
     }
 
     [[nodiscard]] net::task<> leave(shard_machine& own) {
-        const replication::result<std::uint64_t> left = co_await own.running->admin().members()->leave(2s);
-        own.node->note(left ? "has left" : "has not left: " + left.reason);
+        const replication::result<std::uint64_t> left = co_await own->admin().members()->leave(2s);
+        own.note(left ? "has left" : "has not left: " + left.reason);
         if (left) {
             ++tallies_["leaves"];
             own.stage = machine_stage::left;
-            world_.lose_power(*own.node);
+            world_.lose_power(own.machine());
         } else if (left.outcome == replication::outcome::rejected) {
             own.stage = machine_stage::member;
         }
@@ -300,13 +298,13 @@ private:
     [[nodiscard]] static net::task<replication::result<>>
     remove(shard_machine& own, const shard_machine& other, replication::departure kind) {
         replication::result<> removed;
-        if (replication::member_service* const members = own.running->admin().members()) {
+        if (replication::member_service* const members = own->admin().members()) {
             removed = co_await members->remove(other.options.id, kind, 1s);
         } else {
-            removed = co_await own.running->admin().remove_member(other.options.id, kind, 1s);
+            removed = co_await own->admin().remove_member(other.options.id, kind, 1s);
         }
-        own.node->note(fmt::format("removes node {} ({}): {} {}", other.options.id, static_cast<int>(kind),
-                                   removed ? "done" : "not done", removed.reason));
+        own.note(fmt::format("removes node {} ({}): {} {}", other.options.id, static_cast<int>(kind),
+                             removed ? "done" : "not done", removed.reason));
         co_return removed;
     }
 
@@ -328,7 +326,7 @@ private:
     }
 
     void count_events(const shard_machine& own) {
-        if (own.running == nullptr) {
+        if (!own.is_running()) {
             return;
         }
         const replication::keyspace& space = own.placed->space;
@@ -352,17 +350,16 @@ private:
     /// keep its disk: the nodes name only the founders and their predecessors, and could all be new.
     [[nodiscard]] bool can_lose_disk(const shard_machine& own) const {
         return losses_left_ > 0 && own.options.id > (list_ == list_kind::raft ? shards_founders : 1) &&
-               own.running != nullptr &&
-               (list_ != list_kind::raft || own.running->admin().members()->status().is_member);
+               own.is_running() && (list_ != list_kind::raft || own->admin().members()->status().is_member);
     }
 
     void pass(net::nanoseconds time) {
         world_.run_for(time);
         has_opened_ = has_opened_ || std::ranges::all_of(machines_, [](const shard_machine& each) {
-                          return each.running != nullptr && !each.running->is_loading();
+                          return each.is_running() && !each->is_loading();
                       });
         for (const shard_machine& each : machines_) {
-            if (each.running != nullptr && each.is_wanted()) {
+            if (each.is_running() && each.is_wanted()) {
                 ledger_.judge_copies(each.placed->space, each.emptied_at);
             }
         }
@@ -386,7 +383,7 @@ private:
             --losses_left_;
             chosen.stage = machine_stage::lost;
             chosen.refusals = 0;
-            world_.lose_power(*chosen.node);
+            world_.lose_power(chosen.machine());
             configure_members();
         } else if (event < 14 && is_member && can_lose_disk(chosen)) {
             --losses_left_;
@@ -394,7 +391,7 @@ private:
         } else if (event == 14) {
             std::ranges::for_each(machines_, [](shard_machine& each) { each.must_restore = true; });
         } else if (is_member) {
-            random_.below(2) == 0 ? world_.stop(*chosen.node) : world_.lose_power(*chosen.node);
+            random_.below(2) == 0 ? world_.stop(chosen.machine()) : world_.lose_power(chosen.machine());
             world_.run_for(100ms);
         }
         attend();
@@ -408,8 +405,7 @@ private:
 
     [[nodiscard]] bool is_moving() const {
         return std::ranges::any_of(machines_, [](const shard_machine& each) {
-            return each.running != nullptr && !each.running->is_loading() &&
-                   each.placed->space.status().leaving > 0;
+            return each.is_running() && !each->is_loading() && each.placed->space.status().leaving > 0;
         });
     }
 
@@ -421,13 +417,13 @@ private:
         own.returns_at = world_.elapsed() + std::chrono::milliseconds(random_.between(1'500, 6'000));
         own.is_switched_off = random_.below(2) == 0;
         own.is_to_be_removed = may_be_removed && list_ != list_kind::configured && random_.below(2) == 0;
-        own.is_switched_off ? world_.lose_power(*own.node) : world_.isolate(*own.node);
+        own.is_switched_off ? world_.lose_power(own.machine()) : world_.isolate(own.machine());
         tallies_["two_away"] += count(machine_stage::away) > 1 ? 1 : 0;
     }
 
     void replace_disk(shard_machine& own) {
         ++tallies_["lost_disks"];
-        world_.lose_power(*own.node);
+        world_.lose_power(own.machine());
         world_.run_for(10ms);
         // The disk of a banned node was given up at its removal.
         if (own.stage != machine_stage::banned) {
@@ -442,7 +438,7 @@ private:
             replace_disk(own);
         }
         if (own.stage == machine_stage::away && !own.is_switched_off) {
-            world_.rejoin(*own.node);
+            world_.rejoin(own.machine());
         }
         own.stage = machine_stage::member;
         own.is_switched_off = own.loses_disk = false;
@@ -451,7 +447,7 @@ private:
 
     void black_out() {
         for (const shard_machine& each : machines_) {
-            world_.lose_power(*each.node);
+            world_.lose_power(each.machine());
         }
         world_.run_for(50ms);
         attend();
@@ -464,21 +460,21 @@ private:
                 each.returns_at <= world_.elapsed()) {
                 bring_back(each);
             }
-            if (each.running != nullptr && needs_restart(each) && random_.below(2) == 0) {
-                world_.kill(*each.node);
+            if (each.is_running() && needs_restart(each) && random_.below(2) == 0) {
+                world_.kill(each.machine());
             }
             // A configured list lacks a banned node, which therefore cannot run.
             if (each.stage == machine_stage::banned ? list_ != list_kind::configured
                                                     : each.is_wanted() && !each.is_switched_off) {
-                world_.start(*each.node);
+                world_.start(each.machine());
             }
         }
     }
 
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
-        const replication::node_status status = own.running->status(replication::status_scope::brief);
+        const replication::node_status status = own->status(replication::status_scope::brief);
         return status.is_fenced || (status.durability && status.durability->needs_restart) ||
-               own.running->admin().options().members != own.options.members;
+               own->admin().options().members != own.options.members;
     }
 
     // --- The judge.
@@ -488,8 +484,8 @@ private:
         pass(3s);
         std::vector<shard_machine*> present;
         for (shard_machine& each : machines_) {
-            if (each.stage == machine_stage::member && each.running != nullptr &&
-                !each.running->is_loading() && !needs_restart(each)) {
+            if (each.stage == machine_stage::member && each.is_running() && !each->is_loading() &&
+                !needs_restart(each)) {
                 present.push_back(&each);
             }
         }
@@ -569,7 +565,7 @@ private:
                 continue;
             }
             const std::string node = "node " + std::to_string(each.options.id);
-            if (each.running == nullptr || each.stage != machine_stage::member || needs_restart(each)) {
+            if (!each.is_running() || each.stage != machine_stage::member || needs_restart(each)) {
                 return node + " is neither a running member, nor has it left";
             }
             if (!each.placed->space.status().is_settled()) {
@@ -584,12 +580,12 @@ private:
     }
 
     void note_copies(const shard_machine& own) const {
-        for (std::uint32_t shard = 0; own.running != nullptr && shard < layout_.shards; ++shard) {
+        for (std::uint32_t shard = 0; own.is_running() && shard < layout_.shards; ++shard) {
             const replication::shard_status status = own.placed->space.status(shard);
-            own.node->note(fmt::format("shard {}: role {}, replicas {}, holders {}, missing {}, {} objects, "
-                                       "collection waits for node {}",
-                                       shard, static_cast<int>(status.role), status.replicas, status.holders,
-                                       status.missing, status.objects, std::uint64_t{status.gc.blocked_by}));
+            own.note(fmt::format("shard {}: role {}, replicas {}, holders {}, missing {}, {} objects, "
+                                 "collection waits for node {}",
+                                 shard, static_cast<int>(status.role), status.replicas, status.holders,
+                                 status.missing, status.objects, std::uint64_t{status.gc.blocked_by}));
         }
     }
 
