@@ -30,13 +30,8 @@ using namespace std::chrono_literals;
 constexpr net::nanoseconds releases_phase = 5s;
 
 [[nodiscard]] replication::node_options draw_release_options(net::sim::random_source& random) {
-    replication::node_options node;
-    node.cluster = "releases";
-    node.secret = "a secret of some length";
-    node.security.frames = replication::frame_authentication::off;
-    node.listen = net::endpoint::any_v4(7000);
+    replication::node_options node = scenario_options("releases", node_id(), test_cluster::addresses(3));
     node.members = {1, 2, 3};
-    node.peers = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
     node.directory = "/";
     node.bootstrap_expect = 3;
     node.bootstrap_delay = {};
