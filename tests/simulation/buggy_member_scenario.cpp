@@ -19,6 +19,7 @@
 #include "buggy_clients.hpp"
 #include "buggy_proxy.hpp"
 #include "packing.hpp"
+#include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 
 #include <array>
@@ -76,10 +77,6 @@ private:
 
     [[nodiscard]] net::sim::node& machine(node_id id) { return *world_.nodes().at(id - 1); }
 
-    [[nodiscard]] static std::string address_of(node_id id) {
-        return "10.0.0." + std::to_string(id) + ":7000";
-    }
-
     /// The buggy node listens at the port of its own id, and reaches the others through their ports on its machine.
     [[nodiscard]] static net::endpoint inner_address_of(node_id id) {
         return net::endpoint::parse("127.0.0.1:" + std::to_string(7000 + id));
@@ -95,7 +92,7 @@ private:
         for (node_id other = 1; other < nodes; ++other) {
             if (other != id && (other != buggy_ || !world_.is_calm())) {
                 options.peers.push_back(id == buggy_ ? inner_address_of(other).to_string()
-                                                     : address_of(other));
+                                                     : test_cluster::address_of(other));
             }
         }
         // Short pauses and small buffers let a few seconds contain every kind of frame.
@@ -156,7 +153,8 @@ private:
             const net::endpoint inner = inner_address_of(id);
             children.spawn(run_buggy_proxy(
                 id == buggy_ ? proxy_route{7000, inner, false, secret}
-                             : proxy_route{inner.port(), net::endpoint::parse(address_of(id)), true, secret},
+                             : proxy_route{inner.port(), net::endpoint::parse(test_cluster::address_of(id)),
+                                           true, secret},
                 &bugs_));
         }
     }
@@ -213,8 +211,9 @@ private:
         replication::admin_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
         options.security.frames = replication::frame_authentication::off;
         replication::conflict_client client(machine(buggy_).here(), options);
-        const net::endpoint address = random_.below(2) == 0 ? net::endpoint::parse(address_of(buggy_))
-                                                            : inner_address_of(node_id(buggy_ % nodes + 1));
+        const net::endpoint address = random_.below(2) == 0
+                                          ? net::endpoint::parse(test_cluster::address_of(buggy_))
+                                          : inner_address_of(node_id(buggy_ % nodes + 1));
         co_await client.connect(address);
         co_await client.list();
     }
@@ -240,7 +239,7 @@ private:
     /// Like visit(), with a client that loads a copy, writes and compares.
     net::task<> use_client() {
         const std::string address = random_.below(2) == 0
-                                        ? address_of(buggy_)
+                                        ? test_cluster::address_of(buggy_)
                                         : inner_address_of(node_id(buggy_ % nodes + 1)).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
