@@ -39,8 +39,8 @@ phoenix_bench_program(phoenix_bench_levels "phoenix_bench_levels.cpp;round_trip.
 phoenix_bench_program(phoenix_bench_threads "phoenix_bench_threads.cpp;crdt/measure.cpp" phoenix::threads)
 phoenix_bench_program(phoenix_bench_tiers "phoenix_bench_tiers.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_agents_node agents_node.cpp phoenix::replication)
-phoenix_bench_program(phoenix_bench_mesh_growth "mesh_growth.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
-phoenix_bench_program(phoenix_bench_meshes "phoenix_bench_meshes.cpp;meshes/rivals.cpp;meshes/workloads.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
+phoenix_bench_program(phoenix_bench_mesh_growth "mesh_growth.cpp;../support/test_cluster.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
+phoenix_bench_program(phoenix_bench_meshes "phoenix_bench_meshes.cpp;../support/test_cluster.cpp;meshes/rivals.cpp;meshes/workloads.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
 
 # Several suites run phoenix-peer and phoenix-bench.
 if(TARGET example_phoenix_peer)

@@ -10,6 +10,7 @@
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../support/test_cluster.hpp"
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
 
@@ -27,20 +28,21 @@ namespace {
 
 using namespace phoenix;
 using namespace std::chrono_literals;
+using replication::testing::test_cluster;
+using replication::testing::test_node;
 
 class full_mesh {
 public:
     full_mesh(std::size_t size, const net::sim::plan& network, bool has_keyspace)
-        : report_(std::to_string(size) + " nodes"), nodes_(size), spaces_(has_keyspace ? size : 0),
-          world_(1, network) {
+        : report_(std::to_string(size) + " nodes"), spaces_(has_keyspace ? size : 0), cluster_(1, network) {
         for (std::size_t index = 0; index < size; ++index) {
-            world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
+            add_node(index, test_cluster::addresses(size));
         }
     }
 
     void measure() {
         constexpr int rounds = 10;
-        const auto size = static_cast<double>(nodes_.size());
+        const auto size = static_cast<double>(cluster_.nodes().size());
         report_cost("forming, for each node", size, [this] { settle(); });
         write(1);
         const double batches_before = batches_sent();
@@ -48,10 +50,10 @@ public:
         settle();
         report_.line("a write, for each receiver", "copies",
                      (batches_sent() - batches_before) / (rounds * size * (size - 1)));
-        report_cost("an idle second, for each node", 5 * size, [this] { world_.run_for(5s); });
+        report_cost("an idle second, for each node", 5 * size, [this] { cluster_.world.run_for(5s); });
         report_cost("3 s with a restart, in all", 1, [this] {
-            world_.kill(*world_.nodes().back());
-            world_.start(*world_.nodes().back());
+            cluster_.world.kill(cluster_.nodes().back().machine());
+            cluster_.world.start(cluster_.nodes().back().machine());
             settle();
         });
     }
@@ -63,38 +65,32 @@ public:
         write_placed(writes / 10);
         report_cost("a placed write, in all", writes, [this] { write_placed(writes); });
         report_cost("as much time without writes, in all", writes,
-                    [&] { world_.run_for(writes * placed_interval); });
+                    [&] { cluster_.world.run_for(writes * placed_interval); });
     }
 
 private:
     static constexpr std::chrono::microseconds placed_interval{100};
 
-    [[nodiscard]] net::task<> serve(net::sim::node& machine, std::size_t index) {
-        replication::type_registry types;
-        types.add<crdt::pn_counter>("counter");
-        replication::node_options options;
-        options.id = node_id(index + 1);
-        options.cluster = "bench";
-        options.secret = "the secret of a simulated cluster";
-        options.listen = net::endpoint::any_v4(7000);
-        for (std::size_t other = 0; other < nodes_.size(); ++other) {
-            if (other != index) {
-                options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
-            }
-        }
-        replication::node node(machine.here(), std::move(types), options);
-        nodes_[index] = &node;
+    void add_node(std::size_t index, std::vector<std::string> peers) {
+        std::erase(peers, test_cluster::address_of(index + 1));
+        test_node& added = cluster_.add(test_cluster::options(node_id(index + 1), std::move(peers)),
+                                        net::sim::node::silent());
+        added.options.cluster = "bench";
+        added.options.secret = "the secret of a simulated cluster";
+        added.types = {};
+        added.types.add<crdt::pn_counter>("counter");
         if (!spaces_.empty()) {
-            spaces_[index] = &node.open_keyspace({.name = "placed", .shards = 64, .factor = 3});
-            increment_ = spaces_[index]->define<crdt::pn_counter, std::int64_t>(
-                "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); });
+            added.on_start = [this, index](replication::node& node) {
+                spaces_[index] = &node.open_keyspace({.name = "placed", .shards = 64, .factor = 3});
+                increment_ = spaces_[index]->define<crdt::pn_counter, std::int64_t>(
+                    "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); });
+            };
         }
-        co_await node.run();
     }
 
     void settle() {
-        world_.run_for(3s);
-        if (std::ranges::any_of(nodes_, &replication::node::is_loading)) {
+        cluster_.world.run_for(3s);
+        if (std::ranges::any_of(cluster_.nodes(), [](const test_node& each) { return each->is_loading(); })) {
             throw std::runtime_error("expected all nodes to finish loading within 3 s");
         }
     }
@@ -102,10 +98,10 @@ private:
     /// In each round of 100 ms, each node increments a counter.
     void write(int rounds) {
         for (int round = 0; round < rounds; ++round) {
-            for (replication::node* const each : nodes_) {
+            for (const test_node& each : cluster_.nodes()) {
                 replication::unstable::objects(*each).edit<crdt::pn_counter>(
                     "hits", [](auto counter) { counter.increment(); });
-                world_.run_for(100'000us / std::ssize(nodes_));
+                cluster_.world.run_for(100'000us / std::ssize(cluster_.nodes()));
             }
         }
     }
@@ -113,11 +109,12 @@ private:
     void write_placed(std::size_t writes) {
         confirmed_ = 0;
         for (std::size_t number = 0; number < writes; ++number) {
-            const std::size_t index = number % nodes_.size();
-            world_.nodes()[index]->here().spawn(increment(*spaces_[index], std::to_string(number % 997)));
-            world_.run_for(placed_interval);
+            const std::size_t index = number % cluster_.nodes().size();
+            cluster_.nodes()[index].machine().here().spawn(
+                increment(*spaces_[index], std::to_string(number % 997)));
+            cluster_.world.run_for(placed_interval);
         }
-        if (!world_.run_until([&] { return confirmed_ == writes; }, 5s)) {
+        if (!cluster_.world.run_until([&] { return confirmed_ == writes; }, 5s)) {
             throw std::runtime_error("expected all placed writes to reach a majority");
         }
     }
@@ -131,7 +128,7 @@ private:
 
     [[nodiscard]] double batches_sent() const {
         std::uint64_t sum = 0;
-        for (const replication::node* const each : nodes_) {
+        for (const test_node& each : cluster_.nodes()) {
             sum += each->status(replication::status_scope::brief).delta.batches_sent;
         }
         return static_cast<double>(sum);
@@ -139,22 +136,21 @@ private:
 
     /// Prints the CPU time and the traffic of `work`, divided by `shares`.
     void report_cost(const std::string& label, double shares, const std::function<void()>& work) {
-        const std::uint64_t bytes_before = world_.counted().bytes;
+        const std::uint64_t bytes_before = cluster_.world.counted().bytes;
         const double began_ns = crdt::bench::processor_time_ns();
         work();
         report_.line(label + ", CPU time", "ms",
                      (crdt::bench::processor_time_ns() - began_ns) / 1e6 / shares);
         report_.line(label + ", traffic", "B",
-                     static_cast<double>(world_.counted().bytes - bytes_before) / shares);
+                     static_cast<double>(cluster_.world.counted().bytes - bytes_before) / shares);
     }
 
     crdt::bench::report report_;
-    std::vector<replication::node*> nodes_;
     std::vector<replication::keyspace*> spaces_;
     /// Equal on all nodes.
     std::optional<replication::keyspace_operation<crdt::pn_counter, std::int64_t>> increment_;
     std::size_t confirmed_ = 0;
-    net::sim::world world_;
+    test_cluster cluster_;
 };
 
 } // namespace

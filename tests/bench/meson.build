@@ -22,8 +22,8 @@ bench_programs = [
   ['phoenix_bench_tiers', ['phoenix_bench_tiers.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_agents_node', ['agents_node.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_mesh_growth', ['mesh_growth.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
-  ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
+  ['phoenix_bench_mesh_growth', ['mesh_growth.cpp', '../support/test_cluster.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
+  ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', '../support/test_cluster.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
 ]
 if get_option('examples')
   bench_programs += [['phoenix_bench_raft', ['phoenix_bench_raft.cpp', 'crdt/measure.cpp'], [example_bench_dep], []]]

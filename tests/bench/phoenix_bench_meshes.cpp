@@ -8,6 +8,7 @@
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../support/test_cluster.hpp"
 #include "crdt/measure.hpp"
 #include "meshes/rivals.hpp"
 #include "meshes/workloads.hpp"
@@ -26,6 +27,8 @@ namespace {
 using namespace phoenix;
 using namespace phoenix::bench::meshes;
 using namespace std::chrono_literals;
+using replication::testing::test_cluster;
+using replication::testing::test_node;
 
 void require(bool holds, const char* expected) {
     if (!holds) {
@@ -37,7 +40,7 @@ void require(bool holds, const char* expected) {
 class simulated_cluster {
 public:
     simulated_cluster(const topology& links, const replication::delta_tuning& delta)
-        : links_(links), delta_(delta), nodes_(links.size()), batches_(links.size()) {
+        : batches_(links.size()) {
         net::loop_options logged;
         logged.log.level = net::log_level::trace;
         logged.log.messages_per_window = 1'000'000;
@@ -47,52 +50,43 @@ public:
             }
         };
         for (std::size_t index = 0; index < links.size(); ++index) {
-            world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); }, logged);
+            test_node& added = cluster_.add(test_cluster::options(node_id(index + 1)), logged);
+            added.options.cluster = "bench";
+            added.options.secret = "the secret of a simulated cluster";
+            added.options.tuning.delta = delta;
+            for (const std::size_t other : links[index]) {
+                added.options.peers.push_back(test_cluster::address_of(other + 1));
+            }
+            added.types = {};
+            added.types.add<set_type>("set");
+            added.types.add<counter_type>("counter");
+            added.types.add<map_type>("map");
         }
-        world_.run_for(5s);
+        cluster_.world.run_for(5s);
     }
 
     /// Counts all bytes on all links, from the first event until every node knows that all others have all changes.
     [[nodiscard]] traffic run(const workload& events) {
-        const net::nanoseconds start = world_.elapsed();
-        const std::uint64_t bytes_before = world_.counted().bytes;
+        const net::nanoseconds start = cluster_.world.elapsed();
+        const std::uint64_t bytes_before = cluster_.world.counted().bytes;
         for (const event& each : events) {
-            world_.run_for(start + each.at - world_.elapsed());
+            cluster_.world.run_for(start + each.at - cluster_.world.elapsed());
             apply(each);
         }
-        const auto has_converged = [](const replication::node* each) {
+        const auto has_converged = [](const test_node& each) {
             return each->admin().lag().has_converged();
         };
-        for (int waits = 0; !std::ranges::all_of(nodes_, has_converged); ++waits) {
+        for (int waits = 0; !std::ranges::all_of(cluster_.nodes(), has_converged); ++waits) {
             require(waits < 600, "the nodes to converge within a minute");
-            world_.run_for(100ms);
+            cluster_.world.run_for(100ms);
         }
         check_count();
-        return {elements_, world_.counted().bytes - bytes_before};
+        return {elements_, cluster_.world.counted().bytes - bytes_before};
     }
 
 private:
-    [[nodiscard]] net::task<> serve(net::sim::node& machine, std::size_t index) {
-        replication::type_registry types;
-        types.add<set_type>("set");
-        types.add<counter_type>("counter");
-        types.add<map_type>("map");
-        replication::node_options options;
-        options.id = node_id(index + 1);
-        options.cluster = "bench";
-        options.secret = "the secret of a simulated cluster";
-        options.listen = net::endpoint::any_v4(7000);
-        options.tuning.delta = delta_;
-        for (const std::size_t other : links_[index]) {
-            options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
-        }
-        replication::node self(machine.here(), std::move(types), options);
-        nodes_[index] = &self;
-        co_await self.run();
-    }
-
     void apply(const event& what) {
-        replication::node& self = *nodes_[what.node];
+        replication::node& self = *cluster_.nodes()[what.node];
         for (const element_write& each : what.writes) {
             if (each.what == element_write::kind::add) {
                 replication::unstable::objects(self).edit<set_type>(each.key,
@@ -123,26 +117,24 @@ private:
     /// Checks that count_batch() has seen all elements that were sent.
     void check_count() const {
         std::uint64_t sent = 0;
-        for (std::size_t index = 0; index < nodes_.size(); ++index) {
-            const replication::node_status status = nodes_[index]->status(replication::status_scope::brief);
+        for (std::size_t index = 0; index < cluster_.nodes().size(); ++index) {
+            const replication::node_status status =
+                cluster_.nodes()[index]->status(replication::status_scope::brief);
             require(status.delta.batches_made == batches_[index].size(), "one batch for each event");
             require(status.delta.transfers_sent == 0 && status.convergence.repaired == 0,
                     "no transfers and no repairs");
-            require(status.objects == replication::unstable::objects(*nodes_[0]).size(),
+            require(status.objects == replication::unstable::objects(*cluster_.nodes()[0]).size(),
                     "the same objects on all nodes");
             sent += status.delta.batches_sent;
         }
         require(sent == arrivals_, "a log line for each batch that was sent");
     }
 
-    const topology& links_;
-    replication::delta_tuning delta_;
-    std::vector<replication::node*> nodes_;
     /// For each node, the number of elements in each of its batches.
     std::vector<std::vector<std::size_t>> batches_;
     std::uint64_t elements_ = 0;
     std::uint64_t arrivals_ = 0;
-    net::sim::world world_{1};
+    test_cluster cluster_;
 };
 
 struct scene {
