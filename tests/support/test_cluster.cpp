@@ -60,6 +60,13 @@ void test_node::start_with(service& added) {
     };
 }
 
+net::sim::program test_node::program() {
+    return [this](net::sim::node& machine) {
+        machine_ = &machine;
+        return run(machine);
+    };
+}
+
 bool test_node::has_said(std::string_view text) const {
     return any_contains(said, text);
 }
@@ -80,6 +87,16 @@ bool test_node::is_linked(node_id peer) const {
     return is_running() && std::ranges::any_of(running_->status().links, [peer](const link_status& each) {
                return each.peer.node == peer;
            });
+}
+
+void test_node::post(std::function<void()> action) const {
+    if (is_running()) {
+        machine_->here().post([this, action = std::move(action)] {
+            if (is_running()) {
+                action();
+            }
+        });
+    }
 }
 
 net::task<> test_node::run(net::sim::node& machine) {
@@ -133,6 +150,10 @@ node_options test_cluster::options(node_id id, std::vector<std::string> peers) {
     return made;
 }
 
+std::string test_cluster::address_of(std::size_t number) {
+    return "10.0.0." + std::to_string(number) + ":7000";
+}
+
 std::vector<std::string> test_cluster::addresses(std::size_t count) {
     std::vector<std::string> all;
     while (all.size() < count) {
@@ -165,7 +186,7 @@ test_node& test_cluster::add() {
 test_node& test_cluster::add_dialling(const std::vector<std::size_t>& numbers) {
     test_node& added = add(options(node_id(nodes_.size() + 1)));
     for (const std::size_t number : numbers) {
-        added.options.peers.push_back(addresses(number).back());
+        added.options.peers.push_back(address_of(number));
     }
     return added;
 }
