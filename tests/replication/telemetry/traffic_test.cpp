@@ -283,7 +283,7 @@ BOOST_AUTO_TEST_CASE(the_objects_and_writes_of_clients_are_decoded) {
     const word_set::operation operation = word_set::operations::add{"salt"};
     const codec::client_write write{
         .number = 1, .type = type, .key = "basket", .operation = crdt::encode(operation)};
-    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set put("salt"))x"));
+    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set add("salt"))x"));
 }
 
 BOOST_AUTO_TEST_CASE(frames_inside_an_envelope_are_redacted_filtered_and_printed) {
