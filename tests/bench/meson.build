@@ -37,5 +37,5 @@ endif
 
 foreach program : bench_programs
   executable(program[0], program[1], link_with: bench_common, dependencies: [threads, private_headers] + program[2],
-    c_args: program[3], cpp_args: program[3], override_options: ['c_std=gnu11'])
+    c_args: program[3], cpp_args: program[3], override_options: ['c_std=gnu11', 'unity=off'])
 endforeach
