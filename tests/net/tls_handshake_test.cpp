@@ -526,7 +526,12 @@ task<> refuse_many(tls_lab& lab) {
 
 task<> say_and_wait(stream socket, std::string text) {
     co_await socket.write(text);
-    co_await read_to_end(socket);
+    try {
+        co_await read_to_end(socket);
+    } catch (const std::system_error& e) {
+        // The server refuses plain text by its first bytes. If it closes before the rest has arrived, that is a reset.
+        BOOST_TEST((e.code() == std::errc::connection_reset));
+    }
 }
 
 } // namespace
