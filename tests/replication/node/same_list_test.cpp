@@ -37,6 +37,21 @@ BOOST_AUTO_TEST_CASE(nodes_with_the_same_list_of_peers_are_linked_and_ignore_the
     }
 }
 
+BOOST_AUTO_TEST_CASE(nodes_with_the_same_list_settle_only_once_all_have_the_writes_of_a_partition) {
+    replication::testing::test_cluster cluster;
+    cluster.add_mesh(3);
+    cluster.settle();
+    cluster.partition({1});
+    cluster.world.run_for(std::chrono::seconds(10));
+    cluster[1]->open<crdt::grow_counter>("hits").update([](auto hits) { hits.increment(); });
+    cluster.settle();
+    BOOST_TEST(cluster[3]->open<crdt::grow_counter>("hits")->value() == 0U);
+    cluster.heal();
+    cluster.await([&] { return cluster[1].links() == 2; });
+    cluster.settle();
+    BOOST_TEST(cluster[3]->open<crdt::grow_counter>("hits")->value() == 1U);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication
