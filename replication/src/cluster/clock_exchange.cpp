@@ -74,6 +74,8 @@ void clock_exchange::restore(net::monotonic_time now, const saved_clock& saved) 
 }
 
 void clock_exchange::renew_record(net::monotonic_time now) {
+    // The next process never starts before the saved time. So a provisional one is not saved: a clock that was fast
+    // during one start would push all later starts ahead.
     if (!is_provisional()) {
         record_ = {at(now), around_.wall_us()};
         request_tick();
@@ -150,6 +152,8 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
             const bool is_direct = each.node == link.peer.node;
             // The readings are ascending, too.
             linked = std::find_if(linked, first_hand.end(), [&](node_id node) { return node >= each.node; });
+            // A node that can be asked directly is not judged by hearsay, or one peer could cast the votes of all
+            // others.
             if (!is_direct && linked != first_hand.end() && *linked == each.node) {
                 continue;
             }
@@ -226,10 +230,13 @@ void clock_exchange::judge(net::monotonic_time now) {
     const clock_poll poll = make_poll(now, votes);
     apply(now, poll, judge_clocks(poll));
     was_open_ = cluster_->has_opened();
-    if (!record_ ||
+    // The record is the next process's floor and offset. So it is renewed as it ages, and when the wall clock is set.
+    const bool is_record_stale =
+        !record_ ||
         std::chrono::abs(lead_of(at(now), record_->time_us)) >= whole_microseconds(clock_record_interval) ||
         std::chrono::abs(lead_of(at(now), watched_wall_us_) - record_->offset()) >
-            whole_microseconds(clock_record_error_max)) {
+            whole_microseconds(clock_record_error_max);
+    if (is_record_stale) {
         renew_record(now);
     }
     update_trust(now, poll);
@@ -237,6 +244,10 @@ void clock_exchange::judge(net::monotonic_time now) {
 }
 
 void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, const clock_verdict& verdict) {
+    PHOENIX_ASSERT(is_provisional() ? poll.may_decide || verdict.standing == standing_
+                                    : verdict.standing != clock_standing::provisional,
+                   "a time is confirmed only by a node that may decide, and only once", standing_,
+                   verdict.standing, poll.may_decide);
     if (verdict.move == clock_move::step_if_lasting) {
         disputed_since_ = disputed_since_.value_or(now);
         if (now - *disputed_since_ < clock_dispute_time) {
@@ -289,6 +300,7 @@ void clock_exchange::update_trust(net::monotonic_time now, const clock_poll& pol
         gain_ = {};
     }
     const time_trust trust = may_lag_ ? time_trust::may_lag : time_trust::confirmed;
+    // A disputed time may be about to step back, and an object that was deleted as expired would not return.
     trust_ = is_provisional() || disputed_since_ ? time_trust::provisional : trust;
     floor_us_ = is_provisional() && floor_ ? std::optional(floor_->at(now)) : std::nullopt;
     for (clock_listener* const each : listeners_) {
@@ -369,6 +381,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
             from.due = now;
         }
     }
+    // Only the answer to the pending probe has a known round trip. Any other reading may be arbitrarily old.
     if (message.answers == 0 || message.answers != from.probe) {
         return;
     }
@@ -429,6 +442,7 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
         cluster_->members().limits_for(link.peer.node, frames_).frame_bytes_max);
     for (const auto& [node, vote] : votes) {
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
+        // A reading is not sent back towards its source, where it would circulate after the node has gone.
         const bool is_peer_closer =
             theirs != link.readings.end() && theirs->node == node && theirs->hops < vote.hops;
         if (needs_reading(link, node_id(node)) && !is_peer_closer && readings.size() < rows_max) {

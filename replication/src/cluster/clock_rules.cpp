@@ -108,12 +108,16 @@ private:
 
 [[nodiscard]] clock_verdict judge_provisional_time(const clock_poll& poll) {
     using enum clock_standing;
+    // Running nodes are asked first. Their time has advanced with steady clocks, whereas the wall clocks of the
+    // starting nodes may all have been set wrongly while they were off.
     for (const clock_standing standing : {agreed, borrowed}) {
         if (clock_tally witnesses(poll, {standing}); !witnesses.empty()) {
             const clock_lead time = witnesses.median_near(poll.own.ahead);
             if (const auto overruling = find_overruling_time(poll, time)) {
                 return starting_verdict(poll, *overruling, agreed);
             }
+            // A time that rests on one peer is only borrowed. As a vote, it would give that peer's wrong clock a
+            // majority.
             witnesses.add(poll.own.ahead);
             return starting_verdict(poll, time, witnesses.support(time) > 1 ? standing : borrowed);
         }
@@ -162,6 +166,8 @@ private:
     const auto linked = std::ranges::count_if(poll.others, [time](const clock_vote& each) {
         return each.hops == 1 && each.standing == agreed && clocks_agree(each.ahead, time);
     });
+    // A step can expire keys for good, so it is made at once only on two independent sources. Relayed readings do not
+    // count, since one peer could have made up all of them.
     const bool is_seconded = linked + (clocks_agree(poll.own.ahead, time) ? 1 : 0) > 1;
     // A majority that is behind may have been suspended, and is then about to catch up.
     const bool may_catch_up = time < clock_lead(0) && poll.own.standing == agreed;
@@ -177,9 +183,13 @@ private:
         }
     }
     clock_tally running(poll, {founded, borrowed, agreed});
+    // A steady clock stands still while its machine is suspended, and the wall clock then jumps. A peer that is ahead
+    // by that very jump tells a suspension from a clock that was set. No majority is needed, since the majority may
+    // have been suspended, too.
     for (const clock_vote& each : poll.others) {
-        if (each.standing != provisional && poll.gain > clock_tolerance && each.ahead > clock_tolerance &&
-            clocks_agree(each.ahead, poll.gain)) {
+        const bool confirms_suspension = each.standing != provisional && poll.gain > clock_tolerance &&
+                                         each.ahead > clock_tolerance && clocks_agree(each.ahead, poll.gain);
+        if (confirms_suspension) {
             return {each.ahead, poll.own.standing, clock_move::step};
         }
     }
@@ -188,6 +198,7 @@ private:
     clock_tally votes(poll, {founded, agreed});
     votes.add(poll.own.ahead);
     std::optional<clock_lead> time = votes.majority(poll.members);
+    // All members have compared, so waiting cannot bring a majority. Without the median, they would stay apart.
     if (!time && votes.size() == poll.members && poll.own.standing != borrowed) {
         time = votes.median();
     }

@@ -89,6 +89,7 @@ void list_shards(const std::vector<std::size_t>& numbers, const std::string& spa
         std::vector<std::size_t> without_majority;
         for (std::size_t number = 0; number < shards.size(); ++number) {
             const surveyed_shard& shard = shards[number];
+            // Silence is no evidence of a copy. An absent node may never return, so only the answers count.
             if (shard.vouching.empty() && (shard.is_held || shard.counted.contains(node))) {
                 without_copy.push_back(number);
             } else if (may_hide_write(shard, node, std::get<1>(layout))) {

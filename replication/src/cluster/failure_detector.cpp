@@ -122,6 +122,7 @@ void failure_detector::evict_oldest() noexcept {
     const auto oldest = std::ranges::min_element(nodes_, {}, [](const auto& each) {
         return each.second.own_due == net::no_deadline ? each.second.heard : net::no_deadline;
     });
+    // A linked node keeps its history even beyond the limit, since a node without one is never suspected.
     if (oldest->second.own_due == net::no_deadline) {
         nodes_.erase(oldest);
     }

@@ -146,6 +146,8 @@ void format_catalog::restore(std::span<const codec::data_format> rows, const std
 }
 
 void format_catalog::merge(std::span<const codec::data_format> rows, const std::string& peer) {
+    // Rows only grow, and go to the disk. So all are checked before any is joined: a peer that is refused must not
+    // leave half of its formats behind.
     std::vector<const codec::data_format*> accepted;
     for (const codec::data_format& each : rows) {
         const auto known = rows_.find(each.name);

@@ -11,6 +11,8 @@ namespace phoenix::replication {
 namespace {
 
 [[nodiscard]] bool may_hold(const codec::list_row& row, std::uint64_t keyspace, std::uint32_t shard) {
+    // A node that has not reported yet may hold any shard. Otherwise, a new replica could start empty while that node
+    // has the only copy.
     const auto found = row.holdings.find(keyspace);
     return !row.is_dismissed && (row.claim == 0 || (found != row.holdings.end() &&
                                                     std::ranges::binary_search(found->second, shard)));
@@ -38,6 +40,7 @@ std::uint64_t holder_record::renew() {
 
 bool holder_record::is_committed(std::uint64_t claim) const noexcept {
     const codec::list_row* const row = find_row(list_, members_.self());
+    // The upper bound rules out the row of an earlier process, whose random claim may be higher than this one.
     return list_.number == 0 || (row != nullptr && claim <= row->claim && row->claim <= claim_);
 }
 

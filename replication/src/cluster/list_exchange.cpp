@@ -57,6 +57,8 @@ void list_exchange::attach(const node_context& node) {
 // --- Lists.
 
 void list_exchange::offer(const codec::raft_member_list& list) {
+    // The numbers of lists that were bootstrapped separately say nothing about each other. Taking the higher one would
+    // replace all members by those of another cluster.
     if (list.number > latest_.number && (latest_.number == 0 || list.cluster_id == latest_.cluster_id)) {
         latest_ = list;
         changed_();
@@ -300,6 +302,8 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
             return out.fail(id, why, true);
         }
     } else if (link.theirs && link.theirs->number <= current_.number) {
+        // A peer with a newer list is not admitted until this node has that list, which may have removed either of
+        // them.
         if (std::max(link.theirs->number, link.list_sent) < current_.number) {
             out.send(id, codec::encode(current_));
             link.list_sent = current_.number;
@@ -359,6 +363,8 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     if (has_left() || is_handing_over()) {
         return std::nullopt;
     }
+    PHOENIX_ASSERT(is_leaving_ && own != nullptr, "a node asks for its removal only while it refuses writes",
+                   is_leaving_, current_.number);
     codec::list_row removed = removing_row(*own, departure_);
     removed.keeps_data = node_->keeps_data();
     removed.disks = confirmed_disks_;
@@ -385,6 +391,7 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
     if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
         return;
     }
+    // A request is relayed only once, so that it cannot circulate.
     if (!message.is_relayed && outgoing_.size() < list_members_max) {
         outgoing_.try_emplace(node_id(wanted.node), outgoing_request{wanted, link});
     }
@@ -475,6 +482,9 @@ void list_exchange::repeat_handover() {
 }
 
 bool list_exchange::try_confirm_disks() {
+    PHOENIX_ASSERT(to_hand_over_ && has_member(current_, self_),
+                   "a member decides on its departure only after it has stopped writing",
+                   to_hand_over_.has_value(), current_.number);
     // If the data stayed only in the memory of the others, their crash would lose durable writes. This node could then
     // also return with changes that no member has. So without another disk, the members must expect its return.
     const std::vector<node_id> disks = other_disks();

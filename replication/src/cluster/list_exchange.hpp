@@ -57,7 +57,7 @@ public:
 
     // --- Lists.
 
-    /// Records a committed list if its number is higher than that of latest(), and it has the same bootstrapping.
+    /// Records a committed list if its number is higher than that of latest(), and it has the same cluster id.
     void offer(const codec::raft_member_list& list);
 
     /// The newest committed list that this node knows.

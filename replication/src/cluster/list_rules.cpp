@@ -91,13 +91,16 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
         return false;
     }
     const codec::list_row* const present = find_row(to, node_id(request.node));
-    return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
-           request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
+    const bool is_next_revision = request.revision == (present != nullptr ? present->revision : 0) + 1;
+    // The difference is unsigned, so a listing can neither go back nor jump ahead.
+    const bool is_next_listing = request.listing - (present != nullptr ? present->listing : 0) <= 1;
+    return is_next_revision && is_next_listing &&
            (request.is_member() ? has_room_for(to, node_id(request.node)) : present != nullptr);
 }
 
 void put_row(codec::raft_member_list& into, codec::list_row row) {
     row.keeps_data = row.keeps_data && row.is_member();
+    // A ban cannot be undone, so only a checked removal for good may bring one.
     row.ban = row.is_dismissed && row.checked_members != 0 ? row.ban : 0;
     row.disks = row.checked_members = 0;
     const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);

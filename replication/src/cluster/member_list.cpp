@@ -89,6 +89,8 @@ bool member_list::merge(const codec::member& row) {
         known.is_dismissed = later.is_dismissed;
     }
     if (number_ != 0) {
+        // Only the Raft-managed list sets these. If a peer's row could, nodes with the same list would have different
+        // views.
         known.listing = is_new ? 0 : before.listing;
         known.is_dismissed = !is_new && before.is_dismissed;
     } else if (row.node != self_ && known.is_banned()) {
@@ -97,14 +99,15 @@ bool member_list::merge(const codec::member& row) {
         known.is_dismissed = true;
     }
     const bool has_changed = is_new || known != before;
-    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
-                         known.is_dismissed != before.is_dismissed || known.exclusion != before.exclusion
-                     ? 1
-                     : 0;
+    const bool is_arrival = is_new || known.incarnation != before.incarnation ||
+                            known.listing != before.listing || known.is_dismissed != before.is_dismissed ||
+                            known.exclusion != before.exclusion;
+    arrivals_ += is_arrival ? 1 : 0;
     if (has_changed) {
         changes_.note(node_id(row.node));
     }
     if (row.node == self_) {
+        // The others may have removed this node while it was away. Its higher counter wins wherever the two rows meet.
         restore(self_);
     }
     check();
@@ -146,6 +149,8 @@ void member_list::restore(node_id node) {
         return;
     }
     const auto found = rows_.find(node);
+    // The counters are raised instead of being reset. Rows are joined by their maximum, so a delayed copy of the old
+    // row would otherwise remove the node again.
     if (found != rows_.end() && found->second.exclusion % 2 != 0) {
         ++found->second.exclusion;
         ++arrivals_;
@@ -239,6 +244,8 @@ const member_list::derived_lists& member_list::derived() const {
     if (lists.named.size() >= 3) {
         lists.electorate = lists.named;
     }
+    // Exclusions count only for a majority. Otherwise, both sides of a partition could exclude each other, and each
+    // would collect tombstones that the other one still needs.
     if (is_cluster() && !lists.is_majority_without(lists.excluded)) {
         lists.excluded.clear();
     }
@@ -278,6 +285,7 @@ std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& 
         return std::ranges::binary_search(heard, node) && node != doubted && row != rows_.end() &&
                !row->second.may_lack_writes();
     };
+    // Half of the nodes are enough, since they overlap every majority.
     return 2 * std::ranges::count_if(all, vouches) < std::ssize(all) ? silent : std::vector<node_id>();
 }
 

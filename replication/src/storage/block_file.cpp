@@ -78,6 +78,8 @@ net::task<std::span<const std::byte>> block_reader::next() {
         } else {
             co_await net::yield();
         }
+        // A block that does not continue the item shows that others are missing. Joining the pieces would yield an item
+        // that was never written.
         if (!found || found->is_first != item_.empty()) {
             is_intact_ = false;
             item_.clear();
@@ -103,6 +105,8 @@ net::task<> block_reader::fill_buffer() {
 
 std::optional<block_reader::block> block_reader::take_block() {
     const std::optional<record> found = read_record(unread_, 0);
+    // A valid checksum is not enough: the block may be left over from the file's previous use, or the disk may have
+    // written it to the wrong place.
     if (!found || found->number != position_ || found->generation != generation_) {
         return std::nullopt;
     }

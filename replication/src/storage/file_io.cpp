@@ -39,6 +39,7 @@ net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at, 
         }
         co_await net::sleep_for(until_next_read);
     }
+    // One bad sector fails the whole read. Reading block by block saves the records around it.
     const std::uint64_t size = co_await from.size();
     const std::size_t present = at < size ? std::min<std::uint64_t>(to.size(), size - at) : 0;
     for (std::size_t done = 0; done < present; done += block_bytes) {

@@ -49,6 +49,9 @@ journal::journal(net::loop& owner, std::string folder, const journal_options& op
       generation_(before.generation + lost_generations_max),
       segments_(owner, folder_, options, before, next_, [this] { report_progress(); }),
       sync_due_(owner, work_), synchronized_(owner.now()) {
+    // The last records that were read may exist only in the page cache, and after a failed sync, the kernel would not
+    // write them again. So they are copied to a new segment. The old one is never continued: intact records may lie
+    // behind its torn end, and would pass as the successors of new ones.
     replaces_from_ = before.next;
     follows_gap_ = before.does_tail_follow_gap;
     if (next_ < before.next) {
@@ -85,6 +88,8 @@ std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> p
 }
 
 void journal::limit_backlog(std::size_t bytes) {
+    // append() cannot wait, so only dropping records bounds the memory behind a slow disk. An empty queue takes a
+    // record of any size, which could otherwise never be written.
     if (queued_bytes_ > 0 && queued_bytes_ + bytes > options_.backlog_bytes_max + repeated_bytes_) {
         overflows_ += is_full() ? 0 : 1;
         interrupt(fmt::format("more than {} bytes wait to be written", options_.backlog_bytes_max));
@@ -140,6 +145,7 @@ void journal::begin_segment(std::size_t record) {
 }
 
 void journal::set_owner(const journal_owner& who) {
+    // Only the first record of a segment names the owner.
     owner_ = who;
     is_filling_ = false;
     room_ = 0;
@@ -169,6 +175,7 @@ net::task<> journal::until_durable(std::uint64_t number) {
     }
     while (durable_ < number) {
         co_await has_progressed_.wait();
+        // `durable_` later moves past the dropped records, so it cannot tell whether this one was among them.
         if (interruptions_ != interruptions) {
             throw_error(errc::not_durable,
                         fmt::format("waiting for record {} of the journal in {}, which was interrupted",
@@ -246,6 +253,8 @@ net::task<> journal::write() {
     for (;;) {
         co_await work_.wait();
         work_.reset();
+        // A reader tells damage from a torn write by a later record that calls the unreadable one durable. The last
+        // records of an idle journal have no such witness, so their loss would go unnoticed without a mark.
         if (needs_mark() && net::later(synchronized_, options_.sync_interval) <= loop_.now()) {
             append_mark();
         }
@@ -266,11 +275,15 @@ net::task<> journal::write_queue() {
     while (!queue_.empty() && written_ < until) {
         note_operation(loop_.now());
         if (const std::uint64_t bytes = queue_.front().segment_bytes) {
+            // A segment's first record declares all earlier ones durable. If it reached the disk before them, a loss of
+            // power would look like damage. The next sync also covers only the new file.
             if (written_ > durable_) {
                 co_await synchronize();
                 continue; // the queue may have changed
             }
-            if (!file_ || file_->size() > 0 || file_->capacity() < bytes) {
+            // An interruption can leave a segment that was entered, but never written to.
+            const bool has_blank_segment = file_ && file_->size() == 0 && file_->capacity() >= bytes;
+            if (!has_blank_segment) {
                 const std::uint64_t interruptions = interruptions_;
                 file_ = co_await segments_.enter(bytes, queue_.front().first);
                 if (interruptions != interruptions_) {
@@ -287,6 +300,7 @@ net::task<> journal::write_queue() {
             written_ = next.last;
             continue;
         }
+        // One operation writes and syncs, but it covers only its own bytes. So nothing earlier may be unsynced.
         if (queue_.empty() && written_ == durable_ && wanted_ > durable_) {
             co_await file_->append_durably(next.bytes);
             written_ = next.last;
@@ -306,6 +320,7 @@ net::task<> journal::write_large(chunk& next) {
     // The steps grow with the backlog: a long turn of the loop is better than an interrupted journal.
     const std::size_t step_bytes =
         std::clamp<std::size_t>(queued_bytes_ / 16, 512UL * 1024, 4UL * 1024 * 1024);
+    // The header comes first, and holds the checksum. So the payload is read twice, instead of being kept in memory.
     large_payload& payload = *next.large;
     net::turn_budget budget(loop_, step_bytes);
     std::uint32_t checksum = 0;
@@ -345,6 +360,9 @@ net::task<> journal::synchronize() {
 }
 
 void journal::note_durable() {
+    PHOENIX_ASSERT(durable_ <= written_ && written_ < next_,
+                   "durability is never revoked, and covers only records that exist", durable_, written_,
+                   next_);
     durable_ = written_;
     synchronized_ = loop_.now();
     repeated_bytes_ = 0;
@@ -368,6 +386,8 @@ void journal::interrupt(const std::string& why) {
 }
 
 void journal::give_up_segment(const std::string& why) {
+    // The sync is not retried. After a failure, the kernel marks the pages as clean, so a second sync would succeed
+    // without writing them (A. Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     file_.reset();
     written_ = durable_;
     segments_.note_failure();

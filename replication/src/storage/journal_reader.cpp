@@ -87,6 +87,7 @@ struct segment_file {
             guess->durable = each->number - 1;
             guess->generation = each->generation;
         }
+        // If no record calls the first one durable, the segment may just have been torn as it began. That is no damage.
         if (each->generation == guess->generation && each->durable >= guess->first) {
             return guess;
         }
@@ -111,6 +112,7 @@ struct segment_file {
 
 /// Sorts the segments. Moves a segment to `free` if later segments have replaced all of its records.
 void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& free) {
+    // Neither names nor record numbers give the order: files are reused, and a restart repeats numbers.
     std::ranges::sort(all, {}, [](const segment_file& each) { return each.begin.generation; });
     std::vector<segment_file> kept;
     for (segment_file& each : all) {
@@ -201,6 +203,9 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
         const std::vector<std::byte> head = co_await read_file(opened, segment_begin_bytes);
         std::optional<segment_begin> begin = read_segment_begin(head);
         bool has_failed = false;
+        // A file without a first record is usually a free one. But if only that record is damaged, treating the file as
+        // free would overwrite durable records, and hide their loss. A record of the node's other journal is such
+        // damage, too: the disk has misdirected a write.
         if (!begin || is_foreign(begin->generation, series)) {
             const std::vector<std::byte> whole = co_await read_unless_blank(opened, bytes);
             begin = find_damaged_begin(whole, from, series);
@@ -356,12 +361,16 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
         const std::uint64_t durable = next_begin != nullptr ? next_begin->durable : 0;
         if (limit <= from) {
             // All records of this segment are also in a snapshot or in the next segment.
+            // The file is not free while the copies may exist only in the page cache: a loss of power after its reuse
+            // would take both.
             (all[index + 1].is_durable ? found.free : found.repeated).push_back(all[index].file);
             continue;
         }
         found.used.push_back(all[index].file);
         found.has_gap = found.has_gap || (begin.follows_gap && begin.first > from);
         if (found.next < begin.first) {
+            // Records are missing between two segments. That is damage only if they were durable, and not dropped by an
+            // interruption.
             if (found.next <= begin.durable) {
                 found.damaged.push_back({found.next, std::min(begin.durable, begin.first - 1)});
             }

@@ -79,6 +79,7 @@ std::optional<std::size_t> record_size(std::span<const std::byte> header_bytes) 
     }
     header found;
     std::memcpy(&found, header_bytes.data(), sizeof(found));
+    // The header has its own checksum, so that a damaged length cannot make a reader allocate gigabytes.
     return found.header_crc == crc_of(found) ? std::optional(record_bytes(found.length)) : std::nullopt;
 }
 

@@ -90,6 +90,9 @@ std::optional<record> segment_walk::next() {
     }
     std::optional<record> found = read(at_);
     if (!found || found->number != expected_) {
+        // A loss of power can tear any record that was not synced, even if later ones are intact. Nobody relies on
+        // those, so the journal simply ends here. But ending at a durable record would silently drop acknowledged data
+        // (R. Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", 2018).
         if (!was_durable()) {
             return std::nullopt;
         }
@@ -110,6 +113,7 @@ std::optional<record> segment_walk::next() {
 
 std::optional<record> segment_walk::read(std::size_t at) const noexcept {
     std::optional<record> found = read_record(segment_, at);
+    // Segments are reused without being erased, so the records of an earlier use still have valid checksums.
     if (found && (found->generation != generation_ || found->kind == record_kind::segment_begin)) {
         found.reset();
     }
@@ -132,6 +136,7 @@ bool segment_walk::was_durable() const noexcept {
         return true;
     }
     const std::size_t end = end_of_records(segment_);
+    // The length of an unreadable record is unknown, so a witness may begin at any aligned offset.
     for (std::size_t at = at_; at < end; at += alignment) {
         const std::optional<record> found = read(at);
         if (found && found->number > expected_ && found->durable >= expected_) {

@@ -1,5 +1,6 @@
 #include "storage/segment_pool.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/error.hpp>
@@ -139,6 +140,7 @@ void segment_pool::note_failure() noexcept {
 }
 
 void segment_pool::note_durable(std::uint64_t last) {
+    // Until the last copy is durable, a loss of power may leave only the originals.
     if (!repeated_.empty() && last >= repeated_until_) {
         for (journal_file& each : std::exchange(repeated_, {})) {
             release(std::move(each));
@@ -181,6 +183,8 @@ std::size_t segment_pool::spares(std::uint64_t bytes) const noexcept {
 }
 
 bool segment_pool::may_enter(std::uint64_t bytes) const noexcept {
+    // Only a snapshot or a checkpoint frees space, and it needs durable records of its own. If ordinary records took
+    // the last file, a full disk would stay full for ever.
     return spares(bytes) > (is_full_ && !may_use_reserve_ ? 1U : 0U);
 }
 
@@ -205,6 +209,9 @@ net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes
     const auto found = std::ranges::min_element(
         free_, {}, [bytes](const journal_file& each) { return std::pair(each.bytes < bytes, each.bytes); });
     journal_file next = std::move(*found);
+    PHOENIX_ASSERT(next.bytes >= bytes && !next.has_failed,
+                   "a segment is reused only if it is large enough, and has never failed", next.bytes, bytes,
+                   next.has_failed);
     free_.erase(found);
     // The smaller files remain the reserve until there is a larger one.
     if (bytes >= next_bytes_ && spares(next_bytes_) > 0) {
@@ -228,6 +235,7 @@ void segment_pool::interrupt() {
 }
 
 void segment_pool::forget_before(std::uint64_t number) {
+    // A file ends where the next one begins. The last file always stays, since the journal is writing to it.
     while (used_.size() > 1 && used_[1].first <= number) {
         release(std::move(used_.front()));
         used_.pop_front();
@@ -292,6 +300,7 @@ net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     net::file opened = co_await net::file::open(made.path, options);
     try {
         co_await allocate_segment(opened, bytes);
+        // Syncing a file does not make its name durable. A loss of power could remove it with all of its records.
         co_await net::sync_directory(folder_);
     } catch (...) {
         opened.close();

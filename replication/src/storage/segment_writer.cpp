@@ -39,6 +39,7 @@ net::task<> segment_writer::append_durably(std::span<const std::byte> bytes) {
     const std::size_t used = repeated + bytes.size();
     const std::size_t padded = (used + block_bytes - 1) / block_bytes * block_bytes;
     const std::uint64_t offset = size_ - repeated;
+    // The padding must not extend the file: that would need disk space, and a write of the file's metadata.
     if (direct_ && padded <= buffer_->bytes.size() && offset + padded <= capacity_) {
         const std::span<std::byte> whole = std::span(buffer_->bytes).first(padded);
         std::copy(bytes.begin(), bytes.end(), whole.data() + repeated);

@@ -98,6 +98,8 @@ void configuration::validate() const {
     check_list(voters, "voters");
     check_list(old_voters, "old voters");
     check_list(learners, "learners");
+    // The leader promotes joining learners without a further check. If that could exceed the limit, the followers would
+    // refuse its entry. A learner that replaces a voter of the same node adds no vote.
     const auto joining = std::ranges::count_if(learners, [&](const member& each) {
         return each.is_joining && find_node(voters, each.id.node) == nullptr;
     });

@@ -44,12 +44,16 @@ void consensus::step(net::monotonic_time now, const message& received) {
     if (leading_ && received.term == present) {
         check_as_leader(received);
     }
+    // The standing of the sender is checked before its term is adopted. Otherwise, any linked node could depose a
+    // leader by naming a later term.
     if (is_stray(received)) {
         // This member's view may be outdated. In that case, it notices the loss of its leader or its quorum.
         leading_ ? leading_->wake(now) : wake(now);
     } else if (received.term.value > present.value + term_step_max) {
         follow(now, term(present.value + term_step_max), {});
     } else if (const auto* const asked = std::get_if<vote_request>(&received.body)) {
+        // Requests for votes, and their replies, bypass the rule that a later term is adopted (Ongaro, section 3.3). A
+        // pre-vote names a term that has not begun, and a real request must not depose a leader that works.
         receive(now, received, *asked);
     } else if (const auto* const voted = std::get_if<vote_reply>(&received.body)) {
         receive(now, received, *voted);
@@ -93,12 +97,17 @@ bool consensus::is_stray(const message& received) const noexcept {
     const bool is_member = log_.members().has(received.from);
     const bool is_later = received.term > vote().term;
     if (std::holds_alternative<append_request>(received.body)) {
-        // A member that lags behind may not know the new leader, so it accepts a non-member once it has no other.
-        return leader_ && (!is_later || (!is_member && log_.members().has(self())));
+        // A term has only one leader. A member that lags behind may not know the next one as a member, so it accepts a
+        // non-member once it has no other leader, or if it has not been added itself.
+        const bool may_succeed_leader = is_later && (is_member || !log_.members().has(self()));
+        return leader_ && !may_succeed_leader;
     }
+    // This member's log may lack the entry that has added the candidate, and its vote may still be needed (Ongaro,
+    // section 4.1). So a non-member may ask for votes.
     if (std::holds_alternative<vote_request>(received.body)) {
         return !is_member && leader_ && received.term.value > vote().term.value + term_step_max;
     }
+    // Only the leader sends these two. From anybody else, they could force an election or allow a stale read.
     if (std::holds_alternative<campaign_request>(received.body) ||
         std::holds_alternative<read_reply>(received.body)) {
         return true;
@@ -170,6 +179,8 @@ void consensus::refuse(const message& from, const append_request& request) {
     }
     reply.is_refused = true;
     reply.index = request.previous;
+    // The hint skips all entries whose term is above `previous_term`, since the leader cannot have them before
+    // `previous`. Without it, the leader would go back by one entry in each round trip.
     reply.hint = std::max(log_.last_within(request.previous, request.previous_term), log_.committed());
     reply.hint_term = *log_.term_at(reply.hint);
     out_.send(from.from, reply);
@@ -201,7 +212,9 @@ bool consensus::disputes(net::monotonic_time now, const message& from, const app
     const std::optional<log_index> index = find_contradiction(request);
     const bool is_known =
         contradicted_ && contradicted_->leader == from.from && contradicted_->term == from.term;
-    if (!index && request.names_entry() && !(is_known && contradicted_->is_in_snapshot)) {
+    // A heartbeat that names no entry fits any log, so it cannot refute a contradiction.
+    const bool can_refute = request.names_entry() && !(is_known && contradicted_->is_in_snapshot);
+    if (!index && can_refute) {
         contradicted_.reset();
         return false;
     }
@@ -217,6 +230,8 @@ bool consensus::disputes(net::monotonic_time now, const message& from, const app
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const append_request& request) {
+    // Raft would let the leader overwrite these entries, since it assumes that no disk is ever rolled back. But they
+    // may be the last copy of acknowledged writes. The missing answer deposes a leader that needs this member.
     if (disputes(now, from, request)) {
         follow(now, from.term, {});
         return;
@@ -229,10 +244,13 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     if (role_ != raft::role::follower || leader_ != from.from) {
         follow(now, from.term, from.from);
     }
+    // A request that is refused below also shows that the leader is alive. Otherwise, a member would campaign while its
+    // log is being repaired.
     timer_.hear_leader(now);
     restart_timer(now);
     cause_ = election_cause::leader_silent;
-    // All logs are equal up to the commit index.
+    // The consistency check (Ongaro, section 3.5). All logs are equal up to the commit index, so an earlier entry
+    // passes even if it was compacted, and its term is unknown.
     const bool is_common = request.previous <= log_.committed();
     if (!is_common && log_.term_at(request.previous) != request.previous_term) {
         is_quiet_ = matches_leader_ = false;
@@ -242,7 +260,10 @@ void consensus::receive(net::monotonic_time now, const message& from, const appe
     matches_leader_ = matches_leader_ || request.names_entry();
     append_missing(request);
     const log_index end(request.previous.value + request.entries.size());
+    // The request vouches for this log only up to `end`. Later entries may be left over from a deposed leader, and must
+    // not be committed just because the leader's commit index is beyond them.
     log_.commit(std::max(log_.committed(), std::min(request.committed, end)));
+    // A quiet member has no timer. It must not become quiet with uncommitted entries, which would stay so for ever.
     is_quiet_ = request.is_last && log_.committed() == log_.last();
     if (request.entries.empty() && request.round == 0) {
         return;
@@ -261,6 +282,8 @@ void consensus::append_missing(const append_request& request) {
     for (const entry& each : request.entries) {
         index = index.next();
         if (index <= log_.last()) {
+            // Only a conflict truncates the log. A delayed request may be shorter than the log, and cutting the log to
+            // its length would remove entries that this member has already acknowledged.
             if (index <= log_.committed() || log_.term_at(index) == each.term) {
                 continue;
             }
@@ -338,6 +361,7 @@ void consensus::resign(net::monotonic_time now) {
 // --- Storage.
 
 void consensus::written(net::monotonic_time now, std::uint64_t write) {
+    PHOENIX_ASSERT(write <= write_, "only a write that was requested becomes durable", write, write_);
     durable_write_ = std::max(durable_write_, write);
     const bool was_voting = !out_.is_durable();
     out_.note_durable(write);
@@ -355,6 +379,8 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
 }
 
 void consensus::compact(net::monotonic_time now, snapshot_point point, bool keeps_tail) {
+    // If the log were cut at the snapshot, a follower that lacks one entry would need the whole state. And under steady
+    // writes, a follower that has just received a snapshot would need the next one, again and again.
     const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
     log_index keep_after = log_.last();
     for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
@@ -390,6 +416,7 @@ bool consensus::disputes(net::monotonic_time now, const snapshot_point& point) {
 
 void consensus::installed(net::monotonic_time now, const member_id& from, std::uint64_t session,
                           snapshot_point point) {
+    // A snapshot can take long to arrive. If this member has won an election meanwhile, it has all committed entries.
     if (leading_) {
         return;
     }
@@ -406,6 +433,7 @@ void consensus::installed(net::monotonic_time now, const member_id& from, std::u
         append_reply reply;
         reply.session = session;
         reply.is_unfit = is_unfit_;
+        // The log may go on beyond the snapshot, but only its committed part is known to equal the leader's.
         reply.index = std::min(log_.committed(), log_.durable());
         out_.send(from, reply);
     }
@@ -455,7 +483,10 @@ net::monotonic_time consensus::next_tick() const noexcept {
     if (leading_) {
         return leading_->next_tick();
     }
-    return is_quiet_ || (!leader_ && (!can_lead() || !out_.is_durable())) ? net::no_deadline : timer_.due();
+    // No election begins while a vote is being written. On a slow disk, each one would otherwise be replaced by the
+    // next before its requests have left.
+    const bool may_time_out = !is_quiet_ && (leader_ || (can_lead() && out_.is_durable()));
+    return may_time_out ? timer_.due() : net::no_deadline;
 }
 
 void consensus::flush_leader(net::monotonic_time now) {
@@ -479,6 +510,7 @@ void consensus::tick(net::monotonic_time now, output& out) {
     flush_leader(now);
     out.clear();
     std::swap(out, out_.out);
+    // The vote and the entries share one write, so that no crash leaves an entry on disk without its term.
     if (out_.has_unwritten() || log_.has_unwritten()) {
         out.write = ++write_;
         if (out_.has_unwritten()) {
@@ -490,6 +522,7 @@ void consensus::tick(net::monotonic_time now, output& out) {
             out.unwritten = log_.take_unwritten(write_);
         }
     } else if (durable_write_ == write_) {
+        // No write is pending, so no call of written() would ever release these messages.
         std::ranges::move(out.messages_after, std::back_inserter(out.messages));
         out.messages_after.clear();
     }
@@ -530,22 +563,31 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
         set_leader({}); // the leader is campaigning, so it has stepped down
         timer_.hurry(now);
     }
+    // A member that hears a leader elects no other (Ongaro, section 4.2.3). Otherwise, one node with a bad link could
+    // depose a leader that works, and a leader could serve stale reads under its lease. A transfer is exempt, since the
+    // leader has asked for it, and has given up its lease.
     const bool is_refused = !(request.is_transfer && is_member) && is_bound(now);
     if (is_refused && !request.is_pre_vote) {
         return; // without adopting the term, which would depose the leader
     }
+    // The election restriction (Ongaro, section 3.6.1). Each committed entry is on a majority, so a candidate that
+    // lacks one cannot win, and then overwrite it.
     const bool is_complete = log_.is_covered_by(request.last, request.last_term);
     if (request.is_pre_vote) {
         const bool is_granted = !is_refused && is_complete && from.term > vote().term;
         if (is_granted) {
             yield_to(now, from.from, request);
         }
+        // A refusal names this member's term. Without it, a candidate with the longer log but the earlier term would
+        // never catch up, and the two would refuse each other for ever.
         out_.send_in(is_granted ? from.term : vote().term, from.from, vote_reply{true, is_granted});
         return;
     }
     if (from.term > vote().term) {
         follow(now, from.term, {});
     }
+    // Two leaders of one term would need two votes of one member (Ongaro, section 3.4). The same candidate gets the
+    // vote again, since the first reply may have been lost.
     const bool is_free = !vote().voted_for && !leader_;
     const bool is_granted =
         is_complete && from.term == vote().term && (is_free || vote().voted_for == from.from);
@@ -557,6 +599,8 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
 }
 
 void consensus::receive(net::monotonic_time now, const message& from, const vote_reply& reply) {
+    // A granted pre-vote names the term that this member would begin. Adopting it would raise the term without a
+    // quorum, which is the disruption that pre-votes prevent (Ongaro, section 9.6).
     const bool is_pre_vote_won = reply.is_pre_vote && reply.is_granted;
     const term expected = is_pre_vote_won ? vote().term.next() : vote().term;
     if (!is_pre_vote_won && from.term > vote().term) {
@@ -578,6 +622,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
 }
 
 void consensus::yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request) {
+    // The ids change sides, so that the lower id wins if the logs are equal.
     const bool is_better = std::tuple(request.last_term, request.last, self()) >
                            std::tuple(log_.last_term(), log_.last(), rival);
     // Yield only once per term, since the rival may be unable to reach a quorum.
@@ -623,6 +668,8 @@ void consensus::campaign(net::monotonic_time now) {
 }
 
 void consensus::recover(net::monotonic_time now, std::uint64_t cluster_id, election_cause cause) {
+    // A configuration is active as soon as it is appended, so this member wins the election with its own vote. The
+    // entry gets a new term, so that it cannot be mistaken for one that the last leader has put at the same index.
     follow(now, vote().term.next(), {});
     configuration alone;
     alone.cluster_id = cluster_id;
@@ -671,6 +718,11 @@ void consensus::ask_for_votes(net::monotonic_time now, term wanted, bool is_tran
 }
 
 void consensus::lead(net::monotonic_time now) {
+    // The vote need not be durable yet. Requests to other voters have waited for it, and a single voter commits nothing
+    // before its write is complete.
+    PHOENIX_ASSERT(role_ == raft::role::candidate && vote().voted_for == self(),
+                   "only a candidate of this term becomes its leader", role_, vote().voted_for.node,
+                   self().node);
     role_ = raft::role::leader;
     contradicted_.reset();
     set_leader(self());
@@ -686,6 +738,7 @@ void consensus::follow(net::monotonic_time now, term present, const member_id& l
     role_ = raft::role::follower;
     is_quiet_ = false;
     votes_.clear();
+    // The vote stays within a term. A candidate that has lost and steps down must not vote a second time.
     if (present > vote().term) {
         out_.set_vote({present, {}});
     }
@@ -703,6 +756,7 @@ void consensus::set_leader(const member_id& leader) {
     if (leader_ == leader) {
         return;
     }
+    // The former leader may never answer the reads that were forwarded to it, so their callers must ask again.
     leader_ = leader;
     for (const std::uint64_t each : std::exchange(forwarded_reads_, {})) {
         out_.out.reads.push_back({each, {}, refusal::leader_changed});

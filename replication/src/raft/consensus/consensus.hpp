@@ -92,7 +92,7 @@ public:
 
     /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
     /// committed, so call this only if the majority is lost for good. `cluster_id` is the group's new
-    /// configuration::bootstrapping; changing that id keeps former members from disturbing the group.
+    /// configuration::cluster_id; changing that id keeps former members from disturbing the group.
     void recover(net::monotonic_time now, std::uint64_t cluster_id,
                  election_cause cause = election_cause::recovery);
 

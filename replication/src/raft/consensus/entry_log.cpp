@@ -10,6 +10,8 @@ namespace phoenix::replication::raft {
 entry_log::entry_log(snapshot_point snapshot, std::vector<entry> entries, log_index once_committed)
     : base_(snapshot.index), base_term_(snapshot.term), snapshot_(std::move(snapshot)) {
     configurations_.push_back({snapshot_.index, snapshot_.members});
+    // The commit index need not survive a restart (Ongaro, section 3.8): it comes from the next leader. The recorded
+    // one only protects its entries from being overwritten.
     written_ = durable_ = committed_ = applied_ = base_;
     for (entry& each : entries) {
         append(std::move(each));
@@ -44,6 +46,8 @@ std::uint16_t entry_log::fingerprint(log_index index) const noexcept {
 }
 
 bool entry_log::rules_out(log_index index, term its_term, log_index certain) const noexcept {
+    // Terms never decrease along a log. So even where this log cannot compare two terms, it knows a bound: entries
+    // before `base_` have at most its term, and those after `certain` at least the term of that one.
     if (index < base_) {
         return its_term > base_term_;
     }
@@ -93,6 +97,8 @@ log_index entry_log::append(entry added) {
     const entry& stored = entries_.emplace_back(stored_entry{std::move(added), last_cost_ + cost}).value;
     last_cost_ += cost;
     uncommitted_bytes_ += cost;
+    // A configuration is active before it is committed (Ongaro, section 4.1). Otherwise, its commit would not tell the
+    // leader that a majority has stopped using the previous one.
     if (stored.kind == entry_kind::configuration) {
         configurations_.push_back({last(), configuration::decode(stored.data)});
     }
@@ -100,12 +106,14 @@ log_index entry_log::append(entry added) {
 }
 
 void entry_log::truncate(log_index from) {
-    PHOENIX_ASSERT(from > committed_, "a committed entry is never removed", from.value, committed_.value);
+    PHOENIX_ASSERT(from > ever_committed(), "a committed entry is never removed", from.value,
+                   committed_.value, once_committed_.value);
     uncommitted_bytes_ -= cost({from, last()});
     while (last() >= from) {
         entries_.pop_back();
     }
     last_cost_ = cost_until(last());
+    // A configuration that is removed was active, so the member must return to the one before it.
     while (configurations_.back().index >= from) {
         configurations_.pop_back();
     }
@@ -116,6 +124,8 @@ void entry_log::truncate(log_index from) {
 void entry_log::limit_written(log_index end) noexcept {
     written_ = std::min(written_, end);
     durable_ = std::min(durable_, end);
+    // A pending write still holds the removed entries. When it completes, the entries that have taken their indexes
+    // must not count as durable, or they would be acknowledged before they are on disk.
     for (pending_write& each : writes_) {
         each.last = std::min(each.last, end);
     }
@@ -168,6 +178,10 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
     if (point.index <= snapshot_.index) {
         return;
     }
+    PHOENIX_ASSERT(term_at(point.index) == point.term,
+                   "a snapshot replaces only the entries that it was made from", point.index.value,
+                   point.term.value);
+    // After a recovery, no tail is kept: a new member would get the former group's entries instead of the snapshot.
     const log_index base =
         std::max(base_, spans_recovery() ? point.index : std::min(point.index, keep_after));
     base_term_ = *term_at(base);
@@ -185,6 +199,8 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
 void entry_log::install(snapshot_point point) {
     PHOENIX_ASSERT(point.index > committed_, "a snapshot is installed only if it is ahead", point.index.value,
                    committed_.value);
+    // If the log has the snapshot's last entry, this member may have acknowledged later ones, and must keep them. If
+    // not, the later ones belong to a diverged log, even those beyond the snapshot (Raft paper, section 7).
     const bool continues = term_at(point.index) == point.term;
     const auto gone = continues ? static_cast<std::ptrdiff_t>(point.index.value - base_.value)
                                 : static_cast<std::ptrdiff_t>(entries_.size());
@@ -224,6 +240,7 @@ void entry_log::check() const noexcept {
                    applied_.value, committed_.value, last().value);
     PHOENIX_ASSERT(durable_ <= written_ && written_ <= last(), "durable <= written <= last", durable_.value,
                    written_.value, last().value);
+    PHOENIX_ASSERT(applied_ <= durable_, "applied <= durable", applied_.value, durable_.value);
     PHOENIX_ASSERT(uncommitted_bytes_ == last_cost_ - cost_until(committed_), "the costs add up",
                    uncommitted_bytes_, last_cost_, cost_until(committed_));
     PHOENIX_ASSERT(!configurations_.empty() && configurations_.front().index <= snapshot_.index,

@@ -1,5 +1,7 @@
 #include "raft/consensus/leadership.hpp"
 
+#include <phoenix/config.hpp>
+
 #include <algorithm>
 #include <bit>
 #include <chrono>
@@ -21,6 +23,8 @@ leadership::leadership(entry_log& log, const raft_options& options, outbox& out,
       heartbeat_due_(now), worked_at_(now), awake_since_(now),
       preference_due_(net::later(now, 10 * options.election_timeout)) {
     add_peers(first_);
+    // Entries of earlier terms are committed only together with one of this term. Without the no-op, they and all reads
+    // would wait for the next proposal (Ongaro, section 6.4).
     crdt::byte_writer data;
     data.write_byte(static_cast<std::uint8_t>(cause));
     data.write_varint(out_.self().node);
@@ -54,6 +58,7 @@ void leadership::propose(net::monotonic_time now, const member_id& from, const p
     if (from != out_.self() && !log_.members().has(from)) {
         refuse(from, offered.id, refusal::no_leader);
     } else if (transfer_) {
+        // The successor needs the whole log, and might never catch up with a growing one (Ongaro, section 3.10).
         refuse(from, offered.id, refusal::transferring);
     } else if (log_.uncommitted_bytes() >= options_.uncommitted_bytes_max) {
         refuse(from, offered.id, refusal::too_much);
@@ -123,6 +128,8 @@ void leadership::receive(net::monotonic_time now, const member_id& from, const a
     if (is_quiet_ && (reply.is_refused || reply.round == 0 || is_silent(*peer, now))) {
         wake(now); // the member expects heartbeats: it woke up, or missed the start of the quiet period
     }
+    // Any reply of this term, even a refusal, shows that the member accepts this leader. But only a reply of the
+    // present session describes its log: a late refusal would throw away the progress that was made since.
     peer->heard_at = now;
     peer->is_unfit = reply.is_unfit;
     peer->answered_round = std::max(peer->answered_round, reply.round);
@@ -133,6 +140,8 @@ void leadership::receive(net::monotonic_time now, const member_id& from, const a
         } else if (reply.index > peer->matched()) {
             peer->refused(log_.last_within(reply.hint, reply.hint_term));
         } else if (peer->doubt()) {
+            // The member lacks entries that it has acknowledged, so its disk has lost them, and perhaps its vote, too.
+            // Sending them again would hide that the member can no longer be trusted in an election.
             peer->distrust();
             out_.out.unreliable.push_back(from);
         }
@@ -169,16 +178,22 @@ void leadership::lost(net::monotonic_time now, const member_id& peer) {
 }
 
 void leadership::update_commit(net::monotonic_time now) {
+    // The leader sends entries while it writes them (Ongaro, section 10.2.1), so its own copy counts only once it is
+    // durable. Otherwise, its crash could leave a committed entry on a minority.
     const log_index agreed(log_.members().reached([&](const member_id& id) {
         const replica_progress* const peer = find(id);
         const log_index own = log_.durable();
         return (peer != nullptr ? peer->matched() : id == out_.self() ? own : log_index()).value;
     }));
-    // Entries of earlier terms are committed only together with an entry of this term (Ongaro, section 3.6.2).
+    // A majority is not enough for an entry of an earlier term: a member whose last entry has a later term could still
+    // win, and overwrite it. An entry of this term on a majority rules that out (Ongaro, section 3.6.2).
     const bool is_of_this_term = agreed >= first_;
     if (agreed <= log_.committed() || !is_of_this_term) {
         return;
     }
+    PHOENIX_ASSERT(log_.at(agreed).term == out_.vote().term,
+                   "a leader counts replicas only for entries of its term", agreed.value,
+                   log_.at(agreed).term.value, out_.vote().term.value);
     log_.commit(agreed);
     advance_members(now);
 }
@@ -199,6 +214,8 @@ log_index leadership::needed_from(net::monotonic_time now) const noexcept {
 // --- Sending.
 
 bool leadership::is_idle(net::monotonic_time now) const noexcept {
+    // Nothing is repeated in a quiet group, so every member that answers must have the log and the commit index first.
+    // A member that is down does not count, or it would keep all of its groups awake.
     return now - worked_at_ >= options_.quiet_after && !rounds_.has_reads() && !transfer_ &&
            log_.committed() == log_.last() && log_.durable() == log_.last() &&
            std::ranges::all_of(peers_, [&](const replica_progress& each) {
@@ -212,6 +229,8 @@ bool leadership::flush(net::monotonic_time now) {
     if (is_quiet_) {
         return true;
     }
+    // A leader that hears no quorum steps down (Ongaro, section 6.2). Its heartbeats may still arrive, and would keep
+    // the others from electing a leader that can commit.
     const bool has_quorum = log_.members().has_quorum([&](const member_id& id) {
         const replica_progress* const peer = find(id);
         return peer != nullptr ? peer->has_answered_within(options_.election_timeout, now)
@@ -242,7 +261,10 @@ bool leadership::flush(net::monotonic_time now) {
         }
     }
     drop_former_peers(now);
-    if (log_.committed() >= log_.members_since() && !log_.members().is_voter(out_.self())) {
+    // A removed leader stays until its removal is committed, since the others may be unable to elect a leader without
+    // it (Ongaro, section 4.2.2). Naming a successor then saves them an election timeout.
+    const bool is_removed = log_.committed() >= log_.members_since() && !log_.members().is_voter(out_.self());
+    if (is_removed) {
         if (const replica_progress* const next = successor(now)) {
             out_.send(next->id, campaign_request{election_cause::leader_removed});
         }
@@ -297,6 +319,7 @@ void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
         (to.next() > log_.last() || (to.next() > log_.base() && log_.at(to.next()).is_large()));
     const bool is_replicating = to.state() == replication_state::replicating;
     log_index previous = is_replicating || is_probe ? to.next().previous() : to.matched();
+    // The term of a compacted entry is unknown. Index 0 fits any log, and commits nothing.
     if (previous < log_.base()) {
         previous = {};
     }
@@ -363,18 +386,26 @@ bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time
 }
 
 void leadership::append(const configuration& members, net::monotonic_time now) {
+    PHOENIX_ASSERT(log_.committed() >= std::max(first_, log_.members_since()),
+                   "the members change only after the no-op and the previous change are committed",
+                   log_.committed().value, first_.value, log_.members_since().value);
     append(entry_kind::configuration, members.encoded(), now);
     add_peers(log_.last());
 }
 
 std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,
                                                 const configuration& wanted) const {
-    // A leader that has not committed an entry of its term may be unaware of a change by its predecessor.
+    // Changes are made one at a time, so that the quorums of any two active configurations overlap (Ongaro, section
+    // 4.1). A new leader must commit its no-op first: until then, a change by its predecessor, which it has never seen,
+    // could still return and win.
     const bool is_settled = log_.committed() >= std::max(first_, log_.members_since());
-    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint() ||
-        log_.spans_recovery()) {
+    // A request holds a whole configuration, so one that is based on an older configuration would undo the last change.
+    const bool is_outdated = base < log_.members_since();
+    if (transfer_ || !is_settled || is_outdated || log_.members().is_joint() || log_.spans_recovery()) {
         return refusal::change_pending;
     }
+    // The change is active at once, and only the new voters could commit its reversal. If too few of them answer, it
+    // would stop the group.
     const bool has_new_quorum = wanted.has_quorum([&](const member_id& id) {
         const auto peer = std::ranges::find(peers_, id, &replica_progress::id);
         return peer == peers_.end() || is_responsive(*peer, now);
@@ -382,6 +413,7 @@ std::optional<refusal> leadership::check_change(net::monotonic_time now, log_ind
     if (has_new_quorum) {
         return std::nullopt;
     }
+    // A leader that has just begun or woken up has not had the time to hear them.
     return now - awake_since_ < options_.election_timeout ? refusal::change_pending : refusal::no_new_quorum;
 }
 
@@ -401,6 +433,8 @@ void leadership::change(net::monotonic_time now, const member_id& from, const ch
         refuse(from, request.id, refusal::invalid_members);
         return;
     }
+    // Members switch at different times, so the old and the new voters could each elect a leader. In between, the joint
+    // configuration needs a majority of both (Ongaro, section 4.3).
     const bool has_same_voters =
         std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
     wanted.cluster_id = present.cluster_id;
@@ -419,6 +453,8 @@ void leadership::advance_members(net::monotonic_time now) {
         append(next, now);
         return;
     }
+    // A voter with an empty log would raise the quorum without helping to reach it, and could stall commits until it
+    // has caught up (Ongaro, section 4.2.1).
     const auto ready = std::ranges::find_if(present.learners, [&](const member& each) {
         const replica_progress* const peer = find(each.id);
         return each.is_joining && peer != nullptr && peer->state() == replication_state::replicating &&
@@ -493,6 +529,8 @@ void leadership::advance_transfer(net::monotonic_time now) {
         transfer_.reset();
     } else if (!transfer_->has_asked && target->matched() == log_.last()) {
         transfer_->has_asked = true;
+        // The target has the whole log, so no voter can refuse it as incomplete. The lease stays void even if the
+        // transfer times out: the request may only be delayed, and the voters waive their promises for it.
         rounds_.give_up_lease();
         out_.send(transfer_->to, campaign_request{transfer_->cause});
     }

@@ -1,6 +1,7 @@
 // The outgoing messages of one member. If a message relies on a vote or on entries, it waits until they are durable.
 #pragma once
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/message.hpp"
@@ -22,7 +23,12 @@ public:
     [[nodiscard]] const vote_record& vote() const noexcept { return vote_; }
 
     /// Sets the term and the vote. Later messages wait until the change is durable.
-    void set_vote(const vote_record& now) noexcept { vote_ = now; }
+    void set_vote(const vote_record& now) noexcept {
+        PHOENIX_ASSERT(now.term > vote_.term || now == vote_ || (now.term == vote_.term && !vote_.voted_for),
+                       "terms never decrease, and a member votes once in each", vote_.term.value,
+                       vote_.voted_for.node, now.term.value, now.voted_for.node);
+        vote_ = now;
+    }
 
     [[nodiscard]] bool is_durable() const noexcept { return vote_ == durable_; }
 
@@ -47,6 +53,8 @@ public:
     }
 
     void send_in(term named, const member_id& to, decltype(message::body) body, bool waits = false) {
+        // Every message names the term, so every message waits for it. A member that answered first and then crashed
+        // would return with its old term and vote, and could help to elect two leaders (Ongaro, section 3.8).
         auto& queue = waits || !is_durable() ? out.messages_after : out.messages;
         queue.push_back({self_, to, named, std::move(body)});
     }

@@ -22,6 +22,8 @@ bool replica_progress::can_send(const raft_options& options) const noexcept {
 
 void replica_progress::sent(log_index last, std::size_t bytes) {
     if (state_ == replication_state::probing) {
+        // A probe is a guess, so `next_` stays, and nothing follows it: all later messages would be refused with it.
+        // Once the logs match, entries are sent without waiting for replies (Ongaro, section 10.2.2).
         is_waiting_ = true;
         return;
     }
@@ -89,6 +91,7 @@ bool replica_progress::doubt() noexcept {
 void replica_progress::distrust() noexcept {
     restart();
     state_ = replication_state::unreliable;
+    // The member's earlier acknowledgements must not help to commit entries that it no longer has.
     matched_ = {};
 }
 

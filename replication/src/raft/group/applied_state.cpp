@@ -120,8 +120,10 @@ result<receipt> decode_verdict(const operation_id& settled, std::span<const std:
 std::optional<result<receipt>> applied_state::apply(log_index index, const entry& next) {
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
-    if (next.kind > entry_kind_max ||
-        (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
+    const bool is_known_kind = next.kind <= entry_kind::configuration ||
+                               (next.kind >= first_group_kind && next.kind <= entry_kind_max);
+    // Skipping the entry would let this state differ from those of the members that know its kind.
+    if (!is_known_kind) {
         throw_error(
             errc::unsupported_format,
             fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node",
@@ -132,6 +134,7 @@ std::optional<result<receipt>> applied_state::apply(log_index index, const entry
     try {
         return execute(next);
     } catch (...) {
+        // The entry does not count as applied. The exception may be a local one, while other members apply the entry.
         index_ = index.previous();
         time_ = time_before;
         throw;
@@ -179,6 +182,7 @@ void applied_state::set_version(std::uint64_t version) {
 
 void applied_state::begin_session(std::uint64_t id) {
     sessions_[id].used = index_;
+    // All members must evict the same session, so its age is an index of the log, and not a local time.
     if (sessions_.size() > sessions_max) {
         sessions_.erase(
             std::ranges::min_element(sessions_, {}, [](const auto& each) { return each.second.used; }));
@@ -211,6 +215,8 @@ bool applied_state::will_execute(const operation& next, session_forecast& ahead)
 std::optional<result<receipt>> applied_state::apply(const entry& next, const operation& from) {
     receipt found{.id = from.id};
     const auto owner = sessions_.find(from.id.session);
+    // An unknown session is not begun here. It may have been evicted with the result of this very operation, which
+    // would then be applied twice (Ongaro, section 6.3).
     if (owner == sessions_.end()) {
         return result<receipt>(result<>::unknown(errc::outcome_expired, "the session has ended"),
                                std::move(found));
@@ -219,6 +225,7 @@ std::optional<result<receipt>> applied_state::apply(const entry& next, const ope
     in.used = index_;
     in.settled_before = std::max(in.settled_before, from.settled_before);
     in.results.erase(in.results.begin(), in.results.lower_bound(in.settled_before));
+    // A late copy of an operation whose result is forgotten. Without this check, it would look like a new one.
     if (from.id.number < in.settled_before) {
         return std::nullopt;
     }
@@ -346,6 +353,7 @@ std::unique_ptr<snapshot_parts> applied_state::snapshot() {
 }
 
 void applied_state::restore(std::span<const std::byte> part, bool is_first) {
+    // An open snapshot would go on with parts of the new state, and so describe a state that never existed.
     while (!snapshots_.empty()) {
         snapshots_.back()->close();
     }

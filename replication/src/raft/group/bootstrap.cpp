@@ -1,5 +1,6 @@
 #include "raft/group/bootstrap.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sleep.hpp>
 
@@ -74,6 +75,8 @@ net::task<std::string> bootstrap::advance() {
         co_return "an operator is bootstrapping the group";
     }
     for (const auto& [node, answer] : peers.answers()) {
+        // A peer has started the promised group, so all initial members had made that promise. This node must start,
+        // too: the group may need its vote to elect a first leader.
         if (group_.promised.has(context_.self) && answer.cluster_id == group_.promised.cluster_id) {
             start_group();
             co_return std::string();
@@ -146,6 +149,7 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
                 each.id.node);
         }
     }
+    // The lost disks may have started the promised group and committed entries, all without this node.
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
         return "most of the disks that began to bootstrap the group are gone, and may have committed "
                "commands. "
@@ -169,11 +173,16 @@ net::task<std::string> bootstrap::promise(configuration first) {
             co_return failure;
         }
     }
+    // Surveys report this value, so it is set only now. A promise that a crash could revoke would not prevent a second
+    // group.
     group_.promised = std::move(first);
     co_return std::string();
 }
 
 void bootstrap::start_group() {
+    PHOENIX_ASSERT(!group_.has_data() && group_.promised.has(context_.self),
+                   "a node starts only the group that it has promised, and overwrites no vote or entry",
+                   group_.core().vote().term.value, group_.promised.cluster_id);
     saved_state first;
     first.vote.term = term(1);
     first.entries.push_back({term(1), {}, entry_kind::configuration, group_.promised.encoded()});

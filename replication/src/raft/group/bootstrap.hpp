@@ -4,11 +4,9 @@
 // cluster id.
 //
 // 1. An initial member *promises* a configuration once all initial members see the same one, and no node reports the
-// group. The promise
-//    is on disk before the initial member tells anyone.
+//    group. The promise is on disk before the initial member tells anyone.
 // 2. An initial member starts the group once all initial members have made the same promise, or one of them has started
-// it. All initial members
-//    write the same first log entry, so it does not matter which of them get that far before a crash.
+//    it. All of them write the same first log entry, so it does not matter which ones get that far before a crash.
 // 3. If a disk is lost in between, the others replace their promise as in step 1, but only if the lost disks were no
 //    majority of the voters. The remaining disks do not have the group, so it has never committed anything.
 //

@@ -39,6 +39,8 @@ bool draft_queue::hold(const consensus& core, const member_id& from, const propo
         return false;
     }
     follow_term(core);
+    // A command must not overtake the waiting ones, nor change the state behind the back of a draft. Other entries that
+    // affect the state wait, too: the first command needs an applied log, and they would keep postponing that.
     const bool must_wait = is_command(offered.kind)
                                ? draft_ || !commands_.empty() || needs_draft(offered)
                                : !commands_.empty() && affects_draft(offered.kind) && !is_full();
@@ -101,6 +103,8 @@ void draft_queue::release_command(consensus& core) {
         proposed.data = prepared.back();
         next.offered.data = shared_bytes::copy_of(proposed.encode());
     }
+    // After a refusal, the draft includes a command that the log lacks, and would prepare later ones for the wrong
+    // state.
     if (!append(core, std::move(next))) {
         end_draft();
     }

@@ -38,6 +38,8 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
 
 void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     const std::uint64_t own = group_.core().log().members().cluster_id;
+    // Two groups of one name count their terms and indexes independently. Raft would take their different entries for
+    // equal ones, or let the later term overwrite the other group's committed log.
     const bool is_foreign = own != 0 && cluster_id != 0 && own != cluster_id;
     if (is_foreign && cluster_id == group_.preferred_cluster_id && log_ != nullptr) {
         // Only a leader shows that the other group works, and that it wants this node as a member.
@@ -97,8 +99,8 @@ void group_driver::look_for_leader(net::monotonic_time now) {
     service_context& context = group_.context();
     const entry_log& log = group_.core().log();
     const net::monotonic_time next = net::later(now, 2 * group_.election_timeout());
-    if (group_.core().leader() ||
-        (!log.members().has(context.self) && log.committed() >= log.members_since())) {
+    const bool is_outsider = !log.members().has(context.self) && log.committed() >= log.members_since();
+    if (group_.core().leader() || is_outsider) {
         leader_search_due_ = net::no_deadline;
     } else if (now < leader_search_due_) {
         leader_search_due_ = std::min(leader_search_due_, next);
@@ -245,6 +247,7 @@ void group_driver::record_commit() {
 
 void group_driver::perform(output& work) {
     service_context& context = group_.context();
+    // The leader's entries leave before its own write begins, so that all disks work at the same time.
     send(work.messages);
     for (const member_id& each : work.unreliable) {
         context.loop.log(net::log_level::error, raft_component, "raft_member_unreliable",
@@ -258,6 +261,7 @@ void group_driver::perform(output& work) {
         sender_.begin(each);
     }
     if (work.write != 0) {
+        // Raft does not need the commit index on disk. It lets the next process refuse a leader that contradicts it.
         recorded_commit_ = group_.core().log().ever_committed();
         record_due_ = net::no_deadline;
         const std::uint64_t record = log_ != nullptr ? log_->append(group_.id(), work, recorded_commit_) : 0;

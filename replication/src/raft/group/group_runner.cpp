@@ -145,6 +145,8 @@ std::string group_runner::disk_failure() const {
 }
 
 void group_runner::log_progressed() {
+    // All groups stop at once. The journal has dropped records, but its durable number will move past them, which would
+    // release votes and acknowledgements that are on no disk.
     if (log_->has_failed()) {
         stop_groups(disk_failure());
         stop_requested_.set();
@@ -192,6 +194,8 @@ bool group_runner::renew(const std::string& why) {
     for (const auto& [id, each] : groups_) {
         all.push_back(each->core().log().members());
     }
+    // Only a leader can admit the new member. If the others cannot elect one without this member's vote, dropping its
+    // data would end the group.
     const auto is_replaceable = [&](const configuration& members) {
         return !members.is_voter(context_.self) ||
                members.has_quorum([&](const member_id& id) { return id != context_.self; });
@@ -208,6 +212,8 @@ bool group_runner::renew(const std::string& why) {
 
 group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noexcept {
     const auto found = slots_.find(group);
+    // A message for this node's former disk is for another member. Answering it would let an empty log vote in place of
+    // the one that was lost.
     return found != slots_.end() && to_disk == context_.self.disk ? &*found->second.driver : nullptr;
 }
 

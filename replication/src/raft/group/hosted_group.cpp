@@ -1,5 +1,6 @@
 #include "raft/group/hosted_group.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
@@ -208,8 +209,10 @@ void hosted_group::notice_leader() {
     if (leader == leader_seen_ && !is_new_term) {
         return;
     }
-    if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
-        core_->log().members().is_voter(core_->self())) {
+    // A leader that steps down within its term, and is still a voter, can have no other reason.
+    const bool has_lost_quorum = leader_seen_ == core_->self() && core_->vote().term == led_term_ &&
+                                 !leader && core_->log().members().is_voter(core_->self());
+    if (has_lost_quorum) {
         context_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
                           "group " + name_ +
                               ": this node is no longer the leader, since the majority does not answer",
@@ -219,6 +222,7 @@ void hosted_group::notice_leader() {
     leader_seen_at_ = context_.loop.now();
     changed_.set();
     counters.leader_changes += is_new_term ? 1 : 0;
+    // The former leader may have dropped any pending proposal. Repeating all is safe, since sessions filter duplicates.
     proposals_.retry();
     reads_.retry(context_.loop.now());
     std::erase_if(heard_at_, [this](const auto& each) { return !hears(each.first); });
@@ -256,9 +260,10 @@ net::monotonic_time hosted_group::time_due() const {
 net::monotonic_time hosted_group::next_tick() const {
     const net::monotonic_time now = context_.loop.now();
     const entry_log& log = core_->log();
-    if (log.applied() < std::min(log.committed(), log.durable()) ||
-        (!is_restoring_ && failure_.empty() &&
-         (state_.index() < log.applied() || drafts_.is_ready(*core_)))) {
+    const bool has_committed_entries = log.applied() < std::min(log.committed(), log.durable());
+    const bool can_apply = !is_restoring_ && failure_.empty();
+    if (has_committed_entries ||
+        (can_apply && (state_.index() < log.applied() || drafts_.is_ready(*core_)))) {
         return now;
     }
     const net::monotonic_time next = std::min(core_->next_tick(), time_due());
@@ -315,6 +320,8 @@ void hosted_group::apply() {
             began += took;
         }
     } catch (const std::exception& e) {
+        // The member stops applying instead of going on with the next entry, which could make its state differ from the
+        // others' unnoticed. It still stores entries and votes, so the group keeps its quorum.
         has_failed_entry_ = true;
         stop_applying(fmt::format("after entry {}: {}", state_.index().value, e.what()));
     }
@@ -326,6 +333,7 @@ void hosted_group::apply_or_skip(log_index index) {
     try {
         apply(index);
     } catch (const std::bad_alloc&) {
+        // A lack of memory says nothing about the entry, and the next replay of the log would apply it.
         throw;
     } catch (const std::exception& e) {
         if (!may_skip(index)) {
@@ -360,7 +368,11 @@ void hosted_group::recover() {
 }
 
 void hosted_group::apply(log_index index) {
-    const entry& next = core_->log().at(index);
+    const entry_log& log = core_->log();
+    PHOENIX_ASSERT(index <= log.committed() && index <= log.durable(),
+                   "only an entry that is committed, and on this member's disk, is applied", index.value,
+                   log.committed().value, log.durable().value);
+    const entry& next = log.at(index);
     if (next.kind != save_entry && next.kind != state_report_entry) {
         applied_bytes_ += next.cost();
     }
@@ -428,6 +440,8 @@ void hosted_group::compare(const state_report& next) {
         if (each != core_->self() || !doubt.empty()) {
             continue;
         }
+        // A fresh copy cures corruption. It does not cure a state machine that is not deterministic, and the node would
+        // otherwise drop its data and rejoin for ever.
         if (states_dropped_++ == 0) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
         } else {

@@ -60,7 +60,7 @@ public:
     /// Returns the reason to keep waiting, or an empty string.
     using obstacle = std::function<std::string()>;
 
-    /// `with` and `machine` must outlive the group.
+    /// `context` and `machine` must outlive the group.
     hosted_group(service_context& context, std::string name, state_machine& machine);
 
     [[nodiscard]] const std::string& name() const noexcept { return name_; }

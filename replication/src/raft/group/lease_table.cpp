@@ -32,6 +32,8 @@ std::optional<log_index> lease_table::acquire(const command& at, lease_id by, st
     if (found == leases_.end()) {
         return std::nullopt;
     }
+    // The index of the command is the fencing number. It only grows, so a resource can refuse a former holder that was
+    // paused, and does not know that its lease has ended.
     const holding& present = holders_.try_emplace(std::string(key), holding{by, at.index}).first->second;
     if (present.lease != by) {
         return std::nullopt;

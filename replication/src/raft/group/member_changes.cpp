@@ -50,6 +50,7 @@ public:
         if (why == refusal::no_new_quorum) {
             refuse_request(group_, action_, std::string(to_string(*why)));
         }
+        // The latest configuration may still be overwritten, so it cannot show that the change was made.
         if (log.committed() < log.members_since() || log.members().is_joint()) {
             return "a change of the members is not complete: " + group_.diagnose();
         }
@@ -100,6 +101,7 @@ private:
         place_member(to.voters, added);
         return {};
     }
+    // A new voter begins as a learner, and the leader promotes it once it has caught up (Ongaro, section 4.2.1).
     added.is_joining = votes;
     place_member(to.learners, added);
     if (votes) {
@@ -494,6 +496,8 @@ void recover_alone(hosted_group& group) {
     if (find_node(members.all(), context.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }
+    // A recovery creates a second group. If the first one can still commit, both would acknowledge writes, and those of
+    // one group would be lost. So any sign of a majority or of a leader forbids it.
     if (!leads_stuck_group(group) && members.has_quorum([&](const member_id& id) {
             return id == context.self || context.links.reaches(id);
         })) {
@@ -539,10 +543,13 @@ bool replace_lost_member(hosted_group& group) {
     for (const std::vector<member>* const list : {&members.voters, &members.learners}) {
         for (const member& each : *list) {
             const codec::raft_hello* const greeting = context.links.greeting_of(each.id.node);
+            // A node with the disk of another member is not admitted. It was probably started under a wrong id, and one
+            // disk must never have two votes.
             if (greeting == nullptr || members.has({each.id.node, greeting->disk}) ||
                 std::ranges::count(context.links.aliases_in(members), each.id.node) > 0) {
                 continue;
             }
+            // The old member keeps its place until its successor is promoted, so the quorum never shrinks.
             configuration wanted = members;
             const bool votes = list == &members.voters || each.is_joining;
             place_member(wanted.learners, {{each.id.node, greeting->disk}, each.priority, votes});

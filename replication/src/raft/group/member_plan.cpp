@@ -99,6 +99,8 @@ private:
         };
         if (successor != 0) {
             const member voter = std::ranges::max(members_.voters, {}, surplus);
+            // With a difference of one, the two zones would only swap their counts, and the vote would move back and
+            // forth.
             if (std::get<0>(surplus(voter)) >= voters_in_zone_of(successor) + 2) {
                 replace(voter.id.node, successor);
             }
@@ -140,7 +142,8 @@ private:
             if (wanted_.is_former(node)) {
                 changes_.push_back({node});
             } else if (!stays(node)) {
-                if (is_voter ? staying_ > 0 && (can_spare_disk || !may_have_disk(node)) : each.is_joining) {
+                const bool is_vote_dispensable = staying_ > 0 && (can_spare_disk || !may_have_disk(node));
+                if (is_voter ? is_vote_dispensable : each.is_joining) {
                     demote(each);
                 }
             } else if (is_voter && voters > wanted_.voters_max && has_disks_ && !may_have_disk(node)) {

@@ -169,6 +169,7 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
         const bool is_large = to.bulk_backlog && has_large_entry(sent);
         const bool is_ordered = request != nullptr || std::holds_alternative<proposal>(sent.body);
         const bool is_delayed = is_large || (is_ordered && to.bulk_bytes > 0);
+        // The round is answered without the entries. Otherwise, one large entry on a slow link would cause an election.
         if (is_delayed && request != nullptr && request->round != 0) {
             control.push_back(
                 {each.group, each.cluster_id, {sent.from, sent.to, sent.term, request->bare_heartbeat()}});

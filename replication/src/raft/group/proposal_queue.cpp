@@ -1,5 +1,7 @@
 #include "raft/group/proposal_queue.hpp"
 
+#include <phoenix/config.hpp>
+
 #include <algorithm>
 #include <utility>
 
@@ -41,6 +43,8 @@ void proposal_queue::end(waiting_operation& which, result<receipt> found) {
 
 std::uint64_t proposal_queue::settled_before() const noexcept {
     std::uint64_t lowest = waiting_.empty() ? last_number_ + 1 : waiting_.begin()->first;
+    // An abandoned operation is unsettled until its fence is applied. If the group forgot its result earlier, the fence
+    // could no longer tell whether it was applied.
     for (const auto& [number, each] : fences_) {
         lowest = std::min(lowest, each.settles);
     }
@@ -97,7 +101,10 @@ void proposal_queue::submit(consensus& to) {
 
 void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, consensus& to) {
     const net::monotonic_time now = loop_.now();
+    PHOENIX_ASSERT(settled <= which.id.number, "the group forgets no result that is still awaited", settled,
+                   which.id.number);
     set_in_flight(which, true);
+    // While any copy may be applied, the operation stays in its session. Another session would not know the duplicate.
     if (which.copies++ == 0) {
         which.id.session = session_;
     }
@@ -181,6 +188,7 @@ void proposal_queue::applied(result<receipt> found) {
         if (found.value.id.session == session_) {
             choose_session();
         }
+        // With further copies, the outcome is unknown: one of them may have been applied before the session ended.
         if (own.copies == 1) {
             // The only copy had no effect, so the operation can be proposed in the new session.
             own.copies = 0;

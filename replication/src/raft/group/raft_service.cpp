@@ -269,6 +269,8 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
         const std::string_view aside = is_overruled ? contradicted_prefix : damaged_prefix;
         content = co_await open_directory(context_.get(), doubt, aside);
     } else {
+        // Without a directory, the votes of earlier processes are lost. Under its old id, the node could vote twice in
+        // one term.
         context_->self.disk = new_disk_id(context_->loop);
         if (!doubt.empty()) {
             context_->loop.log(net::log_level::error, raft_component, "raft_data_damaged",

@@ -12,6 +12,8 @@ void read_queue::submit(net::monotonic_time now, consensus& to) {
         if (now < each.due) {
             continue;
         }
+        // A new read never joins a request that was sent earlier. The answer to that one may lack a write that was
+        // acknowledged before this read began (Ongaro, section 6.4).
         if (each.request == 0) {
             each.request = last_request_ = fresh;
         }

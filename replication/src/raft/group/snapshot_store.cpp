@@ -1,5 +1,6 @@
 #include "raft/group/snapshot_store.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
@@ -95,6 +96,8 @@ void snapshot_store::save_if_due() {
     if (group_.has_outdated_entries()) {
         save(false); // the next release cannot replay these entries
     }
+    // The log must also have grown in proportion to the state. With a fixed threshold alone, a large state would be
+    // rewritten for every few entries (Ongaro, section 5.1.2).
     if (group_.applied() <= latest || bytes <= snapshot_bytes_ / 4 || busy_.available() == 0) {
         return;
     }
@@ -144,6 +147,8 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
         co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
         co_return;
     }
+    // Only now is the file durable. Had the log been compacted earlier, a checkpoint could have released entries that
+    // no snapshot covers after a crash.
     ++group_.counters.snapshots_saved;
     group_.core().compact(context.loop.now(), records.point(), !group_.has_outdated_entries());
     if (is_common) {
@@ -201,6 +206,8 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
         }
         const std::string why = fmt::format("restoring a snapshot of group {}: {}", group_.name(), e.what());
         if (error != nullptr && error->code() == errc::unreadable_data) {
+            // Damaged bytes are cured by another member's copy. Intact bytes that cannot be decoded are not: that copy
+            // would fail in the same way, and this one would be gone.
             group_.doubt = why;
             group_.wake();
         } else if (dynamic_cast<const crdt::decode_error*>(&e) != nullptr) {
@@ -221,6 +228,7 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
         throw_error(errc::protocol_violation,
                     fmt::format("node {} belongs to a different group of the same name", from.node));
     }
+    // Entries keep arriving during each wait, and this member may even be elected. So the question is asked twice.
     const auto is_needed = [&] {
         return point.index > core.log().ever_committed() && core.leading() == nullptr &&
                !core.disputes(group_.context().loop.now(), point);
@@ -228,6 +236,10 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     if (!is_needed()) {
         co_return;
     }
+    PHOENIX_ASSERT(point.index > core.log().snapshot().index,
+                   "only a later snapshot replaces the one on which the log relies", point.index.value,
+                   core.log().snapshot().index.value);
+    // The file is durable before the core drops its log, and acknowledges the snapshot to the leader.
     std::unique_ptr<record_source> records = co_await arrived->commit(path());
     if (!is_needed()) {
         co_return; // a snapshot file that is ahead of the state does no harm
@@ -249,6 +261,7 @@ net::task<> snapshot_store::found() {
     if (group_.has_data()) {
         throw_error(errc::invalid_request, "bootstrapping group " + group_.name() + ": it exists already");
     }
+    // A sole member with a damaged log looks like a new node. An empty group would hide the loss from its clients.
     if (context.has_damaged_files) {
         throw_error(
             errc::invalid_request,

@@ -36,6 +36,7 @@ std::vector<member_id> state_comparison::add(const state_report& next, const con
         return wrong;
     }
     reports_[next.by] = next;
+    // Two different hashes do not tell which state is wrong. A blamed member drops its data, so it takes a quorum.
     if (is_confirmed(next.by, members)) {
         for (const auto& [id, report] : reports_) {
             if (report.hash != next.hash && report.encoding == next.encoding) {

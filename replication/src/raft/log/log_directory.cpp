@@ -135,6 +135,8 @@ net::task<directory_content> read_directory(std::string folder) {
             co_await net::remove_file(folder + "/" + name);
         }
     }
+    // The order matters: a snapshot says where its group's log begins, each segment continues the one before, and the
+    // journal continues the last. Replay skips entries that follow a gap.
     std::ranges::sort(found.files, {},
                       [](const group_file& each) { return std::tuple(each.what, each.group, each.index); });
     std::set<std::uint64_t> discarded = co_await remove_discarded(folder, &found.files);
@@ -162,6 +164,8 @@ net::task<directory_content> read_directory(std::string folder) {
     found.journal = co_await read_journal(folder, first_record, visit, nullptr, journal_series::second);
     // The checkpoint file refers to records of the journal, and is written only after they are durable.
     const bool lacks_checkpoint = found.has_checkpoint && found.journal.next <= first_record;
+    // The readable rest is of no use: any lost record may have held a vote, or entries that this member has
+    // acknowledged. The node must join its groups as a new member instead.
     if (!found.journal.damaged.empty() || lacks_checkpoint) {
         throw_error(errc::unreadable_data, "reading the write-ahead log in " + folder);
     }

@@ -58,6 +58,8 @@ constexpr std::uint8_t has_commit = 4;
 }
 
 void take_checkpoint(saved_state& log, const log_record& head) {
+    // Without these checks, a lost file would look like a shorter log, and the member would vote as if it had never
+    // acknowledged the missing entries.
     if (head.snapshot->index > log.snapshot.index) {
         throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing",
                                                        head.snapshot->index.value));
@@ -166,6 +168,8 @@ void log_replay::take(std::span<const std::byte> payload) {
         if (!has_entry(log, previous, previous_term)) {
             return; // these entries belong to a diverged log, which the snapshot has replaced
         }
+        // The journal is never truncated, so a conflict stands for the truncation. An equal entry must change nothing:
+        // segments and checkpoints repeat entries, and would cut off those that follow.
         if (!has_entry(log, previous.next(), next.term)) {
             log.entries.resize(previous.value - log.snapshot.index.value);
             log.entries.push_back(std::move(next));

@@ -1,5 +1,6 @@
 #include "raft/log/partial_snapshot.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <system_error>
@@ -44,6 +45,7 @@ net::task<> partial_snapshot::add(std::vector<std::byte> record) {
 }
 
 net::task<std::unique_ptr<record_source>> partial_snapshot::commit(std::string path) {
+    PHOENIX_ASSERT(is_complete(), "only a snapshot whose hash was verified replaces the previous one", size_);
     if (!file_) {
         co_return std::make_unique<memory_records>(std::move(records_));
     }

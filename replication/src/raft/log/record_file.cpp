@@ -108,6 +108,8 @@ net::task<> record_writer::add(std::span<const std::byte> record) {
 }
 
 net::task<> record_writer::commit(std::string path) {
+    // The content is synced before the rename, or a loss of power could leave the name on an incomplete file. The
+    // directory is synced after it, since the caller goes on to release the data that this file replaces.
     co_await file_.sync_data();
     const std::string present = file_.path();
     file_.close();

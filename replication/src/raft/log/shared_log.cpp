@@ -1,5 +1,6 @@
 #include "raft/log/shared_log.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -155,13 +156,19 @@ net::task<> shared_log::checkpoint() {
     // These records free disk space, so they may use the last free segment of the journal.
     journal_.use_reserve(true);
     const scope_exit guard([this] { journal_.use_reserve(false); });
+    // Nothing is awaited until all groups have their record, so the records from `first` on are complete by themselves.
+    // They are durable before the checkpoint file names them, and that file is durable before the earlier records are
+    // released. So a crash at any point leaves one complete log.
     const std::uint64_t first = journal_.last() + 1;
     for (const auto& [group, each] : groups_) {
         append_checkpoint(group);
     }
     bytes_since_checkpoint_ = 0;
     co_await flush();
+    PHOENIX_ASSERT(first <= durable() + 1, "a checkpoint replaces earlier records only once it is durable",
+                   first, durable());
     co_await write_checkpoint_file(folder_, first);
+    // A restart no longer reads the records of discarded groups, so the marks that void them can go.
     if (!is_purged_.is_set()) {
         co_await remove_discard_marks();
     }
@@ -193,12 +200,14 @@ net::task<> shared_log::write_segment(std::uint64_t group, group_log* of) {
     constexpr std::size_t record_bytes_wanted = 256UL * 1024;
     log_record head{
         .group = group, .previous = of->filed(), .previous_term = *of->log().term_at(of->filed())};
-    // Copy the entries, since a snapshot may remove them from the log during the write. The copies share their data.
+    // A segment is never rewritten, so it takes only applied entries, which no leader can replace. They are copied,
+    // since a snapshot may remove them from the log during the write. The copies share their data.
     std::vector<entry> entries;
     std::uint64_t bytes = 0;
     for (log_index at = head.previous.next(); at <= of->log().applied(); at = at.next()) {
         bytes += entries.emplace_back(of->log().at(at)).cost();
     }
+    // Together, the entries that stay behind are far too few to make the next checkpoint due.
     if (bytes <= options_.checkpoint_after_bytes / 8 / groups_.size()) {
         co_return;
     }

@@ -69,8 +69,10 @@ std::vector<std::byte> snapshot_encoder::next_of_state() {
 
 std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const std::byte> bytes) {
     const record next = open_record(bytes, number_);
-    if (is_complete_ || (next.kind == point_record) != (number_ == 0) || next.kind < point_record ||
-        next.kind > hash_record || (next.kind == hash_record && !has_whole_part_)) {
+    const bool is_known_kind = next.kind >= point_record && next.kind <= hash_record;
+    const bool is_in_order = !is_complete_ && (next.kind == point_record) == (number_ == 0) &&
+                             (next.kind != hash_record || has_whole_part_);
+    if (!is_known_kind || !is_in_order) {
         throw_error(errc::unreadable_data, fmt::format("a snapshot has an unexpected record {}", number_));
     }
     ++number_;
@@ -85,12 +87,16 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
         return std::nullopt;
     }
     if (next.kind == hash_record) {
+        // Each record has a checksum, but a resumed transfer can mix the intact records of two members whose states
+        // differ. Only the hash of the whole state reveals that.
         if (in.read_fixed64() != hash_) {
             throw_error(errc::unreadable_data, "the state in a snapshot has the wrong hash");
         }
         is_complete_ = true;
         return std::nullopt;
     }
+    // The hash does not cover the first record. A state under the wrong index would make the member skip entries, or
+    // apply them twice.
     const bool begins_state = number_ == 2;
     if (begins_state && (log_index(in.read_varint()) != point_.index ||
                          std::chrono::microseconds(in.read_varint()) != point_.time)) {

@@ -114,6 +114,8 @@ std::string snapshot_path(const std::string& directory, const copy_tag& tag, std
 }
 
 stored_copy* manifest::find(const copy_tag& tag) {
+    // An older copy that is not listed was dropped. Its records may still be in the journal, and must not bring back
+    // objects whose tombstones the other replicas have collected since.
     const auto found =
         tag.copy < next_copy ? copies.find(tag.copy) : copies.try_emplace(tag.copy, stored_copy{tag}).first;
     return found != copies.end() && found->second.tag.shard == tag.shard ? &found->second : nullptr;
@@ -214,6 +216,7 @@ net::task<manifest> read_manifest(std::string directory) {
             const std::optional<snapshot_head> head = co_await read_snapshot_head(path);
             copy->head = head;
             copy->snapshot_id = std::max<std::uint64_t>(copy->snapshot_id, 1);
+            // The first manifest precedes the first snapshot of a placed shard, so there must have been one.
             found.is_lost = found.is_lost || !found.has_file;
         } else if (tag || name.ends_with(".new")) {
             found.leftovers.push_back(path);
@@ -245,6 +248,8 @@ net::task<> write_manifest_file(std::string path, std::vector<std::byte> encoded
 net::task<> write_manifest(std::string directory, std::vector<std::byte> encoded) {
     const std::string path = fmt::format("{}/{}", directory, manifest_name);
     const std::string unfinished = path + ".new";
+    // A crash leaves the old manifest or the new one. The directory is synced, too: the caller goes on to delete files
+    // and release records that the old one needs.
     co_await write_manifest_file(unfinished, std::move(encoded));
     co_await net::rename_file(unfinished, path);
     co_await net::sync_directory(directory);

@@ -185,6 +185,8 @@ void persistence::update_filled() {
     if (!loaded_ && is_open()) {
         loaded_ = delta_.joined();
     }
+    // A transfer reaches the disk only with the next snapshot. If the mark were removed earlier, a crash would leave a
+    // half-filled copy that passes as a complete one.
     if (loaded_ && loaded_->leq(durable_.entries())) {
         loaded_.reset();
         is_filled_ = true;
@@ -226,6 +228,8 @@ void persistence::append_held_if_due() {
 }
 
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
+    // A vector claims all batches up to its number. So one that follows a gap must not raise it, although it is in the
+    // journal.
     if (first <= journaled.at(added.origin) + 1) {
         journaled.advance(added.origin, added.last);
         waiting.push_back(added);
@@ -293,6 +297,7 @@ void persistence::tick() {
     append_members_if_changed();
     if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
         transfers_seen_ = transfers;
+        // A transfer brings objects without their batches, so the journal does not have them.
         has_gap_ = true;
     }
     if (is_damaged_ && !has_gap_ && !is_writing_snapshot() && is_healed()) {
@@ -363,6 +368,7 @@ std::shared_ptr<commit_group> persistence::join_commit() {
 
 void persistence::interrupt() {
     has_gap_ = is_interrupted_ = true;
+    // The waiting batches may be among the dropped records, and a snapshot that has already begun does not cover them.
     present_ = {durable_.entries(), {}};
     next_.reset();
 }
@@ -390,6 +396,8 @@ void persistence::publish_state() {
     for (; !waiting.empty() && waiting.front().record <= journal_->durable(); waiting.pop_front()) {
         durable_.advance(waiting.front().origin, waiting.front().last);
     }
+    // After an interruption, the journal's durable number passes records that it has dropped. The groups then wait for
+    // the snapshot that contains their changes.
     while (!is_interrupted_ && !groups_.empty() && groups_.front()->record <= journal_->durable()) {
         groups_.front()->done.set();
         groups_.pop_front();
@@ -445,6 +453,9 @@ net::task<> persistence::write_snapshot() {
     // complete snapshot stays intact.
     const std::string path =
         snapshot_path(log_.directory(), tag_, snapshot_.id + 1) + (tag_.shard.is_placed() ? ".new" : "");
+    PHOENIX_ASSERT(!is_writing_snapshot_ && has_all_durable(),
+                   "a snapshot has every batch of the files that it replaces", tag_.copy,
+                   is_writing_snapshot_);
     is_writing_snapshot_ = true;
     std::exception_ptr failure;
     try {
@@ -470,6 +481,8 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     delta_.close_batch(loop_.now());
     const std::uint64_t transfers = delta_.counters().transfers_joined;
     const std::uint64_t logged = logged_bytes_;
+    // The position in the journal and the vector are taken in one turn, after the open batch was closed. So each change
+    // is either in the snapshot or in a record that a restart reads.
     snapshot_head head;
     head.id = snapshot_.id + 1;
     head.next_record = journal_->last() + 1;
@@ -488,6 +501,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     content.unsent = delta_.unsent().parts();
     next_ = coverage{content.has, {}};
     const batch_vector has = content.has;
+    // Decided before the objects are written: data that peers supply later may miss this snapshot.
     const bool heals = is_damaged_ && is_healed();
     const snapshot_gate gate = [this] {
         return end_snapshot();
@@ -495,6 +509,9 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     const snapshot_head written = co_await replication::write_snapshot(
         path, head, std::move(content), objects_, delta_.options().frames,
         log_.options().snapshot_compression, gate);
+    PHOENIX_ASSERT(head.next_record <= journal_->durable() + 1,
+                   "a snapshot is complete only once the journal is durable up to its position",
+                   head.next_record, journal_->durable());
     if (tag_.shard.is_placed()) {
         co_await net::rename_file(path, snapshot_path(log_.directory(), tag_, head.id));
         co_await net::sync_directory(log_.directory());
@@ -505,6 +522,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     reserved_growth_ = 0;
     outdated_rewritten_ = outdated;
     is_damaged_ = is_damaged_ && !heals;
+    // An interruption during the write has reset `next_`. The snapshot is valid then, but the gap remains.
     if (next_) {
         for (const auto& [origin, number] : has) {
             durable_.advance(origin, number);

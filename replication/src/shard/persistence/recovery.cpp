@@ -55,6 +55,8 @@ net::task<recovered_data> recovery::run() {
         }
     }
     if (found_.is_damaged) {
+        // The journal is about to reuse the damaged segments. Without the mark, the next process would find no damage,
+        // and take the incomplete data for a complete copy.
         co_await mark_damage();
     }
     found_.first_record = stored_.first_record;
@@ -148,6 +150,7 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     const std::string path = snapshot_path(directory_, stored.tag, head.id);
     snapshot_content content = co_await read_snapshot(path, head, copy.objects, copy.members.list().formats(),
                                                       &copy.delta.buffers());
+    // The vector of a damaged snapshot is dropped. It would claim the unreadable objects, and no peer would send them.
     if (content.is_complete) {
         copy.delta.retired().prepare_restore(loop_.now(), content.has);
         copy.delta.restore_vector(content.has);

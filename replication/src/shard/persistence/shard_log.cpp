@@ -457,6 +457,7 @@ net::task<> shard_log::carry_forward() {
         carried_.add(take_tag(content).copy, each.number, each.kind, std::span(&each.payload, 1));
     };
     const journal_content found = co_await read_journal(directory_, first_record_, keep);
+    // The copies replace the originals, so none may be missing. Giving up is safe: the shards keep their pins.
     if (found.next <= end || journal_->interruptions() != interruptions || journal_->is_behind() ||
         !has_room() ||
         std::ranges::any_of(found.damaged, [end](const record_range& each) { return each.first <= end; })) {
@@ -469,6 +470,7 @@ net::task<> shard_log::carry_forward() {
         }
     }
     co_await net::with_deadline(journal_->until_durable(journal_->last()), finish_usual);
+    // The pins move only once all copies are durable. Otherwise, a crash after the next release would lose both.
     if (journal_->interruptions() == interruptions) {
         for (const auto& [copy, records] : carried_.copies()) {
             shards_.at(records.shard)->move_pin(first);
@@ -479,6 +481,8 @@ net::task<> shard_log::carry_forward() {
 
 net::task<> shard_log::checkpoint() {
     const std::uint64_t first = first_needed();
+    PHOENIX_ASSERT(first >= first_record_, "no shard needs a record that was released", first, first_record_);
+    // A copy that is dropped during the write is still listed in this manifest, so it waits for the next one.
     const std::size_t drops = drops_.size();
     if (has_manifest_) {
         manifest next;
@@ -499,6 +503,8 @@ net::task<> shard_log::checkpoint() {
         co_await write_manifest(directory_, std::move(encoded));
         is_manifest_due_ = next.names.size() != spaces_.size();
     }
+    // Records and files go only after the manifest is durable. The previous manifest still needs them, so a crash would
+    // otherwise leave a directory that looks damaged.
     if (std::exchange(first_record_, first) != first) {
         journal_->forget_before(first);
         journal_base_ =

@@ -150,6 +150,8 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     co_await write_snapshot_frame(frames, codec::encode(covered, vectors));
     co_await frames.flush();
     co_await file.sync_data();
+    // A disk may reorder the writes between two syncs. So the head gets a sync of its own, or it could survive a loss
+    // of power without the blocks that it vouches for.
     head.bytes = frames.end() - snapshot_head_bytes;
     head.raw_bytes = frames.raw_bytes();
     const std::vector<std::byte> encoded = encode_head(head);

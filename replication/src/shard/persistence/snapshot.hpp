@@ -90,9 +90,8 @@ inline constexpr std::size_t snapshot_head_bytes = 4096;
 
 using frame_visitor = std::function<void(const codec::received_frame&)>;
 
-/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if the admin client
-/// refuses one. Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression
-/// algorithm.
+/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if `visit` refuses one.
+/// Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression algorithm.
 [[nodiscard]] net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit,
                                            on_damage reaction);
 
