@@ -23,7 +23,6 @@
 
 #include <algorithm>
 #include <array>
-#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -115,7 +114,7 @@ public:
     deployment(const net::sim::run_options& run, const net::sim::plan& plan)
         : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
-          ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
+          ledger_(run.seed, 2), cluster_(run.seed, plan, run.journal) {
         for (node_id id = 1; id <= size_; ++id) {
             add_machine(id);
         }
@@ -123,12 +122,12 @@ public:
 
     [[nodiscard]] net::sim::outcome run() {
         settle(true);
-        const host& faulty_clock = any_host();
+        const host& faulty_clock = cluster_.any(random_);
         net::nanoseconds clock_error{0};
-        for (int left = 2; left > 0 && failure_.empty(); --left) {
+        for (int left = 2; left > 0 && !cluster_.has_failed(); --left) {
             is_writing_ = true;
             pass(2s, 5s);
-            host& chosen = any_host();
+            host& chosen = cluster_.any(random_);
             const std::uint64_t episode = random_.below(7);
             const auto set_clock = [&] {
                 constexpr std::array<net::nanoseconds, 5> errors{0s, 45s, -45s, 1h, -1h};
@@ -145,13 +144,13 @@ public:
         }
         world_.calm();
         for (std::uint64_t index = 0; index < confirmed_.size(); ++index) {
-            any_host().unread.push_back(index);
+            cluster_.any(random_).unread.push_back(index);
         }
         settle(true);
-        if (failure_.empty()) {
-            std::ranges::for_each(hosts_, [this](const host& each) { judge(*each); });
+        if (!cluster_.has_failed()) {
+            std::ranges::for_each(cluster_, [this](const host& each) { judge(*each); });
         }
-        net::sim::outcome found = net::sim::conclude(world_, failure_);
+        net::sim::outcome found = cluster_.conclude();
         found.about = std::to_string(size_) + " nodes" + (agrees_on_members_ ? ", agreed members" : "") +
                       (has_memory_limit_ ? ", a memory limit" : "");
         found.operations = ledger_.writes() + sessions_.size();
@@ -179,7 +178,7 @@ private:
     }
 
     void add_machine(node_id id) {
-        host& own = hosts_.emplace_back();
+        host& own = cluster_.add();
         own.options = options_of(id);
         own.declare = [](replication::agents::schema& kinds) {
             kinds = replication::agents::schema(ledger::types()).add<courier>("courier");
@@ -194,16 +193,16 @@ private:
                 own.watch.reset();
             }
         };
-        world_.add_node(own.program());
     }
 
     void open_services(host& own) {
-        const auto registers = std::make_shared<register_file>(10, [this](replication::raft::log_index index,
-                                                                          std::uint64_t hash) {
-            if (histories_.try_emplace(index.value, hash).first->second != hash) {
-                fail("two nodes have applied different commands up to index " + std::to_string(index.value));
-            }
-        });
+        const auto registers = std::make_shared<register_file>(
+            10, [this](replication::raft::log_index index, std::uint64_t hash) {
+                if (histories_.try_emplace(index.value, hash).first->second != hash) {
+                    cluster_.blame("two nodes have applied different commands up to index " +
+                                   std::to_string(index.value));
+                }
+            });
         own.placed.emplace(depot_keyspace{own->open_keyspace({.name = "depots", .shards = 4})});
         own.group = own->open_group("registers", registers);
         replication::unstable::objects(*own).add_observer(own.watch.emplace(*own, sessions_, world_));
@@ -279,8 +278,8 @@ private:
         }
         if (found &&
             !std::ranges::all_of(due, [&](std::uint64_t each) { return found.value.contains(each); })) {
-            fail("a majority read of " + std::string(index < depots ? "set " : "agent ") + name +
-                 " lacks a confirmed element");
+            cluster_.blame("a majority read of " + std::string(index < depots ? "set " : "agent ") + name +
+                           " lacks a confirmed element");
         }
         co_return found.is_ok();
     }
@@ -344,8 +343,6 @@ private:
 
     // --- Episodes.
 
-    [[nodiscard]] host& any_host() { return hosts_[random_.below(hosts_.size())]; }
-
     void pass(std::chrono::milliseconds shortest, std::chrono::milliseconds longest) {
         const auto spread = static_cast<std::uint64_t>((longest - shortest).count());
         world_.run_for(shortest + std::chrono::milliseconds(random_.below(spread)));
@@ -355,14 +352,12 @@ private:
     void start_alone(const host& first, const std::function<void()>& set_clock) {
         world_.lose_power(first.machine());
         pass(1s, 10s);
-        for (const host& each : hosts_) {
-            world_.lose_power(each.machine());
-        }
+        cluster_.black_out();
         pass(1s, 60s);
         set_clock();
         world_.start(first.machine());
         pass(1s, 25s);
-        for (const host& each : hosts_) {
+        for (const host& each : cluster_) {
             world_.start(each.machine());
             pass(0s, 4s);
         }
@@ -372,7 +367,7 @@ private:
     void stay_away(host& away, const std::function<void()>& set_clock) {
         world_.isolate(away.machine());
         if (has_memory_limit_) {
-            hosts_[away.options.id % size_].pages_due = 45;
+            cluster_.nodes()[away.options.id % size_].pages_due = 45;
             away.pages_due = random_.below(2) == 0 ? 50 : 0;
         }
         pass(5s, 20s);
@@ -403,8 +398,6 @@ private:
 
     // --- The oracle.
 
-    void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
-
     [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
         if (!own.is_running() || own->is_loading() || own->admin().is_fenced()) {
             return "is not open " + own.machine().failure();
@@ -418,7 +411,7 @@ private:
             !own.unread.empty()) {
             return "lacks a shard, or cannot read one";
         }
-        if (!durable_.leq(status.has) || status.has != hosts_.front()->status().has) {
+        if (!durable_.leq(status.has) || status.has != cluster_[1]->status().has) {
             return "lacks acknowledged writes, or has other batches than node 1";
         }
         if (own.group->applied().value < std::max<std::uint64_t>(committed_, 1) || group.leader.node == 0) {
@@ -435,21 +428,19 @@ private:
     void settle(bool must_have_freed) {
         is_writing_ = false;
         writes_ended_ = world_.elapsed();
-        std::string obstacle;
-        do {
+        cluster_.blame(cluster_.repeat(120s, [&] {
             world_.run_for(1s);
-            const auto late = std::ranges::find_if(
-                hosts_, [&](const host& each) { return !obstacle_of(each, must_have_freed).empty(); });
-            if (late == hosts_.end()) {
-                return;
+            for (const host& each : cluster_) {
+                if (const std::string obstacle = obstacle_of(each, must_have_freed); !obstacle.empty()) {
+                    return "node " + std::to_string(each.options.id) + " " + obstacle;
+                }
             }
-            obstacle = "node " + std::to_string(late->options.id) + " " + obstacle_of(*late, must_have_freed);
-        } while (world_.elapsed() < writes_ended_ + 120s);
-        fail(obstacle);
+            return std::string();
+        }));
     }
 
     void judge(replication::node& peer) {
-        fail(ledger_.judge(peer, peer.status().has, true));
+        cluster_.blame(ledger_.judge(peer, peer.status().has, true));
         for (const auto& [key, record] : sessions_) {
             for (const session::renewal& renewal : record.acknowledged) {
                 const auto is_excused = [&](const session::removal& removal) {
@@ -458,11 +449,11 @@ private:
                 if (record.removals.empty()) {
                     if (renewal.deadline > world_.elapsed() + tolerance &&
                         peer.open<session_set>(key)->size() == 0) {
-                        fail(key + " is missing before its deadline");
+                        cluster_.blame(key + " is missing before its deadline");
                     }
                 } else if (record.removals.front().time + tolerance < renewal.deadline &&
                            !is_excused(record.removals.front())) {
-                    fail(key + " was removed before its deadline");
+                    cluster_.blame(key + " was removed before its deadline");
                 }
             }
         }
@@ -473,7 +464,6 @@ private:
     const bool agrees_on_members_;
     const bool has_memory_limit_;
     ledger ledger_;
-    std::deque<host> hosts_;
     std::map<std::string, session> sessions_;
     /// The writes that were confirmed to be on their node's disk.
     crdt::version_vector durable_;
@@ -485,9 +475,8 @@ private:
     std::uint64_t committed_ = 0;
     bool is_writing_ = false;
     net::nanoseconds writes_ended_{0};
-    std::string failure_;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<host> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

@@ -29,7 +29,9 @@ namespace {
 
 constexpr net::nanoseconds client_timeout = 1s;
 
-[[nodiscard]] replication::agents::schema buggy_schema() {
+} // namespace
+
+replication::agents::schema buggy_process::schema() {
     replication::type_registry types;
     types.add<crdt::or_set<std::string>>("set");
     replication::agents::schema kinds(types);
@@ -37,12 +39,10 @@ constexpr net::nanoseconds client_timeout = 1s;
     return kinds;
 }
 
-} // namespace
-
-buggy_process::buggy_process(net::loop& loop, const replication::node_options& options, buggy_ledger& ledger)
-    : loop_(loop), id_(options.id), ledger_(ledger),
-      own_(ledger.sound.contains(id_) ? ledger.sound.at(id_) : unchecked_),
-      node_(loop, options, buggy_schema()), operations_(node_.open_causal<counter_store>()),
+buggy_process::buggy_process(net::loop& loop, replication::node& node, buggy_ledger& ledger)
+    : loop_(loop), id_(node.self().node), ledger_(ledger),
+      own_(ledger.sound.contains(id_) ? ledger.sound.at(id_) : unchecked_), node_(node),
+      operations_(node_.open_causal<counter_store>()),
       space_(node_.open_keyspace({.name = "placed", .shards = 2})),
       add_(space_.define<text_set, std::string>(
           "add", [](auto set, const std::string& element) { set.add(element); })) {}

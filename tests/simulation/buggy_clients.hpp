@@ -1,4 +1,4 @@
-// A process of the scenario `buggy_member`: a node with every service, and the clients that use and check them.
+// A process of the scenario `buggy_member`: every service of a node, and the clients that use and check them.
 //
 // Each node writes only objects of its own. The ledger has the acknowledged writes of the sound nodes.
 #pragma once
@@ -41,13 +41,13 @@ struct buggy_ledger {
 
 class buggy_process {
 public:
+    [[nodiscard]] static replication::agents::schema schema();
+
     /// The node is the buggy one unless `ledger.sound` has its id.
-    buggy_process(net::loop& loop, const replication::node_options& options, buggy_ledger& ledger);
+    buggy_process(net::loop& loop, replication::node& node, buggy_ledger& ledger);
 
     /// Starts the node and its clients.
     void start(net::scope& children);
-
-    [[nodiscard]] replication::node& node() noexcept { return node_; }
 
     /// Names a service that has not succeeded in this round, or an acknowledged write that is missing; else empty.
     [[nodiscard]] std::string find_fault();
@@ -85,7 +85,7 @@ private:
     buggy_ledger& ledger_;
     buggy_ledger::writes unchecked_;
     buggy_ledger::writes& own_;
-    replication::node node_;
+    replication::node& node_;
     counter_store& operations_;
     replication::keyspace& space_;
     replication::keyspace_operation<text_set, std::string> add_;

@@ -4,13 +4,11 @@
 // that member is removed. The others must serve, have all of their acknowledged writes, and do so again after a restart.
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/testing.hpp>
@@ -22,7 +20,6 @@
 #include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 
-#include <array>
 #include <chrono>
 #include <functional>
 #include <string>
@@ -34,12 +31,17 @@ namespace {
 
 using namespace std::chrono_literals;
 
+struct buggy_machine : test_node {
+    /// Valid while the node runs.
+    buggy_process* process = nullptr;
+};
+
 class buggy_run {
 public:
     explicit buggy_run(const net::sim::run_options& options)
         : random_(options.seed, "buggy member"), has_faults_(!options.without_faults),
-          bugs_(options.seed, [this](const std::string& text) { machine(buggy_).note(text); }),
-          world_(options.seed, options.adjusted({}), options.journal) {
+          bugs_(options.seed, [this](const std::string& text) { cluster_.machine(buggy_).note(text); }),
+          cluster_(options.seed, options.adjusted({}), options.journal) {
         for (node_id id = 1; id <= nodes; ++id) {
             if (id != buggy_) {
                 ledger_.sound[id] = {};
@@ -56,12 +58,15 @@ public:
         }
         await("the start", [this] { return has_voters() ? "" : "the groups lack voters"; });
         disturb();
-        world_.kill(machine(buggy_));
+        world_.kill(cluster_.machine(buggy_));
         world_.calm();
+        for (buggy_machine& each : cluster_) {
+            std::erase(each.options.peers, test_cluster::address_of(buggy_));
+        }
         await_service("the removal of the buggy member");
         restart_all();
         await_service("a restart");
-        net::sim::outcome found = net::sim::conclude(world_, failure_);
+        net::sim::outcome found = cluster_.conclude();
         found.about = about;
         found.tallies = bugs_.counts();
         return found;
@@ -75,8 +80,6 @@ private:
     static constexpr net::nanoseconds recovery_max = 100s;
     static constexpr const char* secret = "a secret of some length";
 
-    [[nodiscard]] net::sim::node& machine(node_id id) { return *world_.nodes().at(id - 1); }
-
     /// The buggy node listens at the port of its own id, and reaches the others through their ports on its machine.
     [[nodiscard]] static net::endpoint inner_address_of(node_id id) {
         return net::endpoint::parse("127.0.0.1:" + std::to_string(7000 + id));
@@ -85,12 +88,15 @@ private:
     // --- Processes.
 
     [[nodiscard]] replication::node_options options_of(node_id id) const {
-        replication::node_options options{.id = id, .cluster = "bugs", .secret = secret, .directory = "/"};
+        replication::node_options options = scenario_options("bugs", id);
+        options.secret = secret;
+        options.directory = "/";
         vary_packing(options);
-        options.security.frames = replication::frame_authentication::off;
-        options.listen = id == buggy_ ? inner_address_of(id) : net::endpoint::any_v4(7000);
+        if (id == buggy_) {
+            options.listen = inner_address_of(id);
+        }
         for (node_id other = 1; other < nodes; ++other) {
-            if (other != id && (other != buggy_ || !world_.is_calm())) {
+            if (other != id) {
                 options.peers.push_back(id == buggy_ ? inner_address_of(other).to_string()
                                                      : test_cluster::address_of(other));
             }
@@ -118,21 +124,22 @@ private:
     }
 
     void add_machine(node_id id) {
-        world_.add_node([this, id](net::sim::node& on) { return run_process(&on, id); });
-    }
-
-    net::task<> run_process(net::sim::node* on, node_id id) {
-        buggy_process process(on->here(), options_of(id), ledger_);
-        running_[id] = &process;
-        accept_writes(process.node());
-        const replication::subscription serving = process.node().rpc().serve(nap, &take_nap);
-        const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
-        apply_cuts();
-        co_await net::with_scope(&buggy_run::serve, this, id);
+        buggy_machine& own = cluster_.add();
+        own.options = options_of(id);
+        own.declare = [](replication::agents::schema& kinds) {
+            kinds = buggy_process::schema();
+        };
+        own.serve = [this, &own, id](replication::node& node) {
+            own.process = &own.keep<buggy_process>(own.machine().here(), node, ledger_);
+            accept_writes(node);
+            own.keep<replication::subscription>(node.rpc().serve(nap, &take_nap));
+            apply_cuts();
+            return net::with_scope(&buggy_run::serve, this, id);
+        };
     }
 
     static net::task<> serve(net::scope& children, buggy_run* all, node_id id) {
-        all->running_[id]->start(children);
+        all->cluster_[id].process->start(children);
         if (id == all->buggy_) {
             all->start_proxies(children);
         }
@@ -162,7 +169,7 @@ private:
     // --- The operator.
 
     net::task<> operate(node_id id) {
-        replication::node& node = running_[id]->node();
+        replication::node& node = *cluster_[id];
         if (world_.is_calm()) {
             co_await remove_others(&node);
         } else if (ledger_.is_busy) {
@@ -210,7 +217,7 @@ private:
     net::task<> visit() {
         replication::admin_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
         options.security.frames = replication::frame_authentication::off;
-        replication::conflict_client client(machine(buggy_).here(), options);
+        replication::conflict_client client(cluster_.machine(buggy_).here(), options);
         const net::endpoint address = random_.below(2) == 0
                                           ? net::endpoint::parse(test_cluster::address_of(buggy_))
                                           : inner_address_of(node_id(buggy_ % nodes + 1));
@@ -243,8 +250,8 @@ private:
                                         : inner_address_of(node_id(buggy_ % nodes + 1)).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
-        replication::client client(machine(buggy_).here(),
-                                   replication::unstable::objects(running_[buggy_]->node()).types(), options);
+        replication::client client(cluster_.machine(buggy_).here(),
+                                   replication::unstable::objects(*cluster_[buggy_]).types(), options);
         client.repair_now();
         co_await net::when_any(client.run(), keep_writing(&client), net::sleep_for(200ms));
     }
@@ -282,27 +289,27 @@ private:
     }
 
     void inject_fault() {
-        const node_id id = node_id(random_.between(1, world_.nodes().size()));
+        const node_id id = node_id(random_.between(1, cluster_.size()));
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
             cut_off_ = choice == 0 ? id : node_id();
-        } else if (choice == 2 && buggy_ <= world_.nodes().size()) {
-            world_.kill(machine(buggy_));
-            world_.after(400ms, [this] { world_.start(machine(buggy_)); });
-        } else if (choice == 3 && id != buggy_ && running_[buggy_] != nullptr) {
-            world_.reset_connection(machine(id), machine(buggy_));
+        } else if (choice == 2 && buggy_ <= cluster_.size()) {
+            cluster_.restart_later(cluster_[buggy_], 400ms);
+        } else if (choice == 3 && id != buggy_ && buggy_ <= cluster_.size() &&
+                   cluster_[buggy_].is_running()) {
+            world_.reset_connection(cluster_.machine(id), cluster_.machine(buggy_));
         }
     }
 
     /// Leaves a sound node `cut_off_` only its link to the buggy one. The buggy node loses one link instead.
     void apply_cuts() {
-        for (node_id id = 1; id <= nodes; ++id) {
-            for (node_id other = 1; other <= nodes && running_[id] != nullptr; ++other) {
+        for (node_id id = 1; id <= cluster_.size(); ++id) {
+            for (node_id other = 1; other <= nodes && cluster_[id].is_running(); ++other) {
                 const auto separates = [this](std::uint64_t one, std::uint64_t two) {
                     return one == cut_off_ && one != two &&
                            (one == buggy_ ? two == one % nodes + 1 : two != buggy_);
                 };
-                replication::node& node = running_[id]->node();
+                replication::node& node = *cluster_[id];
                 if (separates(id, other) || separates(other, id)) {
                     replication::testing::cut(node, other);
                 } else {
@@ -313,28 +320,28 @@ private:
     }
 
     void restart_all() {
-        if (!failure_.empty()) {
+        if (cluster_.has_failed()) {
             return;
         }
         // The last write of each node was confirmed as durable, together with all earlier ones.
         for (auto& [id, written] : ledger_.sound) {
-            world_.lose_power(machine(node_id(id)));
+            world_.lose_power(cluster_.machine(id));
             written.placed.clear();
             written.published = 0;
         }
         world_.run_for(100ms);
         for (const auto& [id, written] : ledger_.sound) {
-            world_.start(machine(node_id(id)));
+            world_.start(cluster_.machine(id));
         }
     }
 
     // --- Checks.
 
     [[nodiscard]] bool has_voters() {
-        if (running_[1] == nullptr) {
+        if (!cluster_[1].is_running()) {
             return false;
         }
-        replication::node& node = running_[1]->node();
+        replication::node& node = *cluster_[1];
         const replication::raft::configuration group = node.agents().group().status().members;
         return group.voters.size() == nodes - 1 && !group.is_joint() &&
                (!is_agreed_ || node.admin().members()->status().voters.size() == nodes - 1);
@@ -344,12 +351,12 @@ private:
         ++ledger_.round;
         await(event, [this] {
             for (const auto& [id, written] : ledger_.sound) {
-                if (running_[id] == nullptr) {
+                if (!cluster_[id].is_running()) {
                     return "node " + std::to_string(id) + " does not run";
                 }
             }
             for (const auto& [id, written] : ledger_.sound) {
-                const std::string fault = running_[id]->find_fault();
+                const std::string fault = cluster_[id].process->find_fault();
                 if (!fault.empty()) {
                     return "node " + std::to_string(id) + " " + fault;
                 }
@@ -361,13 +368,8 @@ private:
     /// Runs until `find_fault` returns an empty text. That text becomes the failure if this takes too long.
     void await(const std::string& event, const std::function<std::string()>& find_fault) {
         world_.note("waiting for the nodes after " + event);
-        const net::nanoseconds deadline = world_.elapsed() + recovery_max;
-        while (failure_.empty() && !find_fault().empty()) {
-            if (world_.elapsed() >= deadline) {
-                failure_ = find_fault() + ", " + std::to_string(recovery_max / 1s) + " s after " + event;
-            }
-            world_.run_for(250ms);
-        }
+        const std::string fault = cluster_.poll(250ms, recovery_max, find_fault);
+        cluster_.blame(fault.empty() ? "" : "after " + event + ": " + fault);
     }
 
     net::sim::random_source random_;
@@ -378,12 +380,9 @@ private:
     const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;
     frame_bugs bugs_;
     buggy_ledger ledger_;
-    /// By id; null unless the process runs.
-    std::array<buggy_process*, nodes + 1> running_{};
     std::uint64_t cut_off_ = 0;
-    std::string failure_;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<buggy_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

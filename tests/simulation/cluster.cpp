@@ -159,15 +159,14 @@ replication::node_options cluster_shape::options_of(node_id id,
 
 cluster::cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape)
     : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {node_id(judge_id + 1), 1}),
-      world_(seed, options, shape_.journal) {
+      cluster_(seed, options, shape_.journal) {
     for (std::size_t index = 0; index < shape_.nodes; ++index) {
         add(node_id(index + 1), shape_.dials[index]);
     }
 }
 
 std::size_t cluster::add(node_id id, const std::vector<std::size_t>& dials) {
-    member& own = members_.emplace_back();
-    own.index = members_.size() - 1;
+    member& own = cluster_.add(*this, cluster_.size());
     own.options = options_of(id, dials);
     own.types = types_;
     own.serve = [this, &own](replication::node&) {
@@ -175,10 +174,6 @@ std::size_t cluster::add(node_id id, const std::vector<std::size_t>& dials) {
         own.is_told_to_stop = false;
         return net::with_scope(&cluster::serve_until_stopped, this, std::ref(own));
     };
-    world_.add_node([this, &own, program = own.program()](net::sim::node& machine) {
-        machine.here().spawn(write(own));
-        return program(machine);
-    });
     return own.index;
 }
 
@@ -194,7 +189,7 @@ net::task<> cluster::serve_until_stopped(net::scope& children, cluster* all, mem
 }
 
 net::task<> cluster::watch_opening(member& own) {
-    if (std::ranges::any_of(members_, &member::is_isolated)) {
+    if (std::ranges::any_of(cluster_, &member::is_isolated)) {
         // An isolated machine may have writes that this node cannot receive, so nothing is checked.
         co_return;
     }
@@ -206,7 +201,7 @@ net::task<> cluster::watch_opening(member& own) {
                std::ranges::none_of(links,
                                     [&](const auto& each) { return each.peer.node == other.options.id; });
     };
-    if (std::ranges::any_of(members_, is_apart)) {
+    if (std::ranges::any_of(cluster_, is_apart)) {
         // The node began to serve clients (with a warning) before it was linked to every running node. It may
         // therefore lack writes, so nothing is checked.
         co_return;
@@ -265,8 +260,7 @@ net::task<> cluster::write(member& own) {
         if (own->admin().is_fenced() && !shape_.is_orderly) {
             // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
             ++restarts_;
-            world_.kill(self);
-            world_.after(1s, [this, &self] { world_.start(self); });
+            cluster_.restart_later(own, 1s);
             co_return;
         }
         if (is_writing_ && takes_writes(own)) {
@@ -342,7 +336,7 @@ std::uint64_t cluster::writes_to(const std::string& key, const crdt::replica_id&
 }
 
 void cluster::run_inside(std::size_t index, std::function<void(replication::node&)> what) {
-    const member& own = members_.at(index);
+    const member& own = cluster_.at(index + 1);
     own.post([&own, what = std::move(what)] { what(*own); });
 }
 
@@ -351,7 +345,7 @@ void cluster::remember(const replication::node& peer, const std::string& key) {
 }
 
 void cluster::stop(std::size_t index) {
-    member& own = members_.at(index);
+    member& own = cluster_.at(index + 1);
     if (own.is_running()) {
         own.is_told_to_stop = true;
         own.post([&own] { own.stop_wanted->set(); });
@@ -359,7 +353,7 @@ void cluster::stop(std::size_t index) {
 }
 
 void cluster::start_all() {
-    for (const member& each : members_) {
+    for (const member& each : cluster_) {
         const auto is_down = [&] {
             return !each.machine().is_up();
         };
@@ -372,20 +366,20 @@ void cluster::start_all() {
 
 void cluster::isolate(std::size_t index) {
     world_.isolate(at(index));
-    members_[index].is_isolated = true;
+    cluster_[index + 1].is_isolated = true;
 }
 
 void cluster::rejoin(std::size_t index) {
     world_.rejoin(at(index));
-    members_[index].is_isolated = false;
+    cluster_[index + 1].is_isolated = false;
 }
 
 void cluster::dismiss(std::size_t index) noexcept {
-    members_[index].has_left = true;
+    cluster_[index + 1].has_left = true;
 }
 
 void cluster::write_burst(std::size_t index, std::uint64_t writes) {
-    member& own = members_.at(index);
+    member& own = cluster_.at(index + 1);
     own.post([this, &own, writes] {
         for (std::uint64_t count = 0; count < writes && takes_writes(own); ++count) {
             write_once(own.machine(), *own);
@@ -394,29 +388,29 @@ void cluster::write_burst(std::size_t index, std::uint64_t writes) {
 }
 
 bool cluster::is_open(std::size_t index) const {
-    const member& own = members_.at(index);
+    const member& own = cluster_.at(index + 1);
     return takes_writes(own) && !own.is_told_to_stop;
 }
 
 bool cluster::are_all_open() const {
-    return std::ranges::all_of(members_,
+    return std::ranges::all_of(cluster_,
                                [&](const member& each) { return each.has_left || is_open(each.index); });
 }
 
 const replication::node* cluster::peer(std::size_t index) const {
-    return members_.at(index).get();
+    return cluster_.at(index + 1).get();
 }
 
 net::sim::node& cluster::at(std::size_t index) {
-    return members_.at(index).machine();
+    return cluster_.at(index + 1).machine();
 }
 
 std::size_t cluster::up() const noexcept {
-    return static_cast<std::size_t>(std::ranges::count_if(members_, &member::is_running));
+    return static_cast<std::size_t>(std::ranges::count_if(cluster_, &member::is_running));
 }
 
 bool cluster::receives_transfer(std::size_t index) const {
-    const member& own = members_.at(index);
+    const member& own = cluster_.at(index + 1);
     return own.is_running() && own->status().receives_transfer;
 }
 

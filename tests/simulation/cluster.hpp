@@ -11,7 +11,6 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
@@ -22,7 +21,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -130,9 +128,14 @@ public:
     void write_once(net::sim::node& self, replication::node& peer);
 
     /// Records an error, unless an error has already been recorded.
-    void blame(const std::string& wrong);
+    void blame(const std::string& wrong) { cluster_.blame(wrong); }
 
-    [[nodiscard]] const std::string& blamed() const noexcept { return blamed_; }
+    [[nodiscard]] const std::string& blamed() const noexcept { return cluster_.failure(); }
+
+    /// See scenario_cluster::repeat().
+    [[nodiscard]] std::string repeat(net::nanoseconds at_most, const std::function<std::string()>& round) {
+        return cluster_.repeat(at_most, round);
+    }
 
     /// Records the content that must not be lost: all states of running nodes, and in an orderly cluster all writes.
     void expect_no_loss();
@@ -147,7 +150,7 @@ public:
     /// also know of every other node, and of all batches that the other node has.
     [[nodiscard]] std::string judge_knowledge(bool is_complete) const;
 
-    [[nodiscard]] std::size_t size() const noexcept { return members_.size(); }
+    [[nodiscard]] std::size_t size() const noexcept { return cluster_.size(); }
 
     [[nodiscard]] net::sim::node& at(std::size_t index);
 
@@ -170,7 +173,16 @@ public:
 
 private:
     struct member : test_node {
-        std::size_t index = 0;
+        member(cluster& owner, std::size_t position) : all(owner), index(position) {}
+
+        /// The client belongs to the process, and so lives on while the node stops.
+        net::task<> run(net::sim::node& on) override {
+            on.here().spawn(all.write(*this));
+            return test_node::run(on);
+        }
+
+        cluster& all;
+        const std::size_t index;
         /// Valid while the node runs.
         net::event* stop_wanted = nullptr;
         /// Set as soon as the process is told to stop. A suspended process notices this only later.
@@ -208,15 +220,13 @@ private:
     /// The elements of the set "durable" whose addition was confirmed to be on disk.
     std::vector<std::string> durable_writes_;
     std::uint64_t commits_ = 0;
-    std::string blamed_;
     bool is_writing_ = true;
     std::uint64_t writes_ = 0;
     std::uint64_t restarts_ = 0;
     /// Value of losses_possible() when expect_no_loss() was called.
     std::uint64_t losses_expected_ = 0;
-    std::deque<member> members_;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<member> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace phoenix::simulation

@@ -53,16 +53,9 @@ cluster::contents cluster::contents_of(const replication::node& peer) {
     return found;
 }
 
-void cluster::blame(const std::string& wrong) {
-    if (blamed_.empty()) {
-        world_.note(wrong);
-        blamed_ = wrong;
-    }
-}
-
 std::vector<const cluster::member*> cluster::remaining() const {
     std::vector<const member*> found;
-    for (const member& each : members_) {
+    for (const member& each : cluster_) {
         if (!each.has_left) {
             found.push_back(&each);
         }
@@ -81,7 +74,7 @@ void cluster::expect_no_loss() {
             }
         }
     }
-    for (const member& each : members_) {
+    for (const member& each : cluster_) {
         if (!each.is_running()) {
             continue;
         }
@@ -135,8 +128,8 @@ std::string cluster::judge() {
             return "all nodes have lost part of " + key;
         }
     }
-    if (!blamed_.empty()) {
-        return blamed_;
+    if (cluster_.has_failed()) {
+        return blamed();
     }
     for (std::size_t index = 0; index < must_stay_.indices() && losses_possible() == losses_expected_;
          ++index) {
@@ -235,7 +228,7 @@ std::string cluster::describe_nodes() const {
         return text;
     };
     std::string text;
-    for (const member& each : members_) {
+    for (const member& each : cluster_) {
         if (!each.is_running()) {
             text += "node " + std::to_string(each.index + 1) + " is not running\n";
             continue;
@@ -258,7 +251,7 @@ std::string cluster::describe_nodes() const {
 
 std::uint64_t cluster::sum(std::uint64_t replication::delta_counters::* of) const {
     std::uint64_t sum = 0;
-    for (const member& each : members_) {
+    for (const member& each : cluster_) {
         if (each.is_running()) {
             sum += each->status().delta.*of;
         }

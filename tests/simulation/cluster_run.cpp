@@ -51,16 +51,16 @@ std::string fall_silent(cluster& nodes) {
 
 std::string heal(cluster& nodes, net::nanoseconds& healing) {
     const net::nanoseconds calm_since = nodes.world().elapsed();
-    std::string wrong = "not judged yet";
-    while (!wrong.empty() && nodes.world().elapsed() - calm_since < healing_max) {
+    nodes.blame(nodes.repeat(healing_max, [&] {
         nodes.world().run_for(step);
-        if (const std::string before = std::exchange(wrong, nodes.judge()); wrong != before) {
-            nodes.world().note(wrong.empty() ? "all nodes hold the same content" : wrong);
-        }
-    }
+        return nodes.judge();
+    }));
     healing = nodes.world().elapsed() - calm_since;
-    return wrong.empty() ? fall_silent(nodes)
-                         : wrong + ", " + std::to_string(healing_max / 1s) + " s after the last fault";
+    if (!nodes.blamed().empty()) {
+        return nodes.blamed();
+    }
+    nodes.world().note("all nodes hold the same content");
+    return fall_silent(nodes);
 }
 
 } // namespace

@@ -22,7 +22,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -89,10 +88,10 @@ class changing_cluster {
 public:
     changing_cluster(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
         : shape_(std::move(shape)), random_(options.seed, "events"), ledger_(options.seed, shape_.keys),
-          world_(options.seed, plan, options.journal) {
+          cluster_(options.seed, plan, options.journal) {
         requests_full_syncs_ = options.seed % 4 == 0;
         retires_early_ = options.seed % 3 == 2;
-        while (machines_.size() < shape_.nodes) {
+        while (cluster_.size() < shape_.nodes) {
             add_machine();
         }
     }
@@ -103,11 +102,11 @@ public:
 
     /// Causes a random event, and lets some time pass.
     void disturb() {
-        gc_machine& chosen = machines_[random_.below(machines_.size())];
+        gc_machine& chosen = cluster_.any(random_);
         const std::uint64_t event = random_.below(10);
         if (event < 6 && !chosen.has_left) {
             restart(chosen, event < 2 && !shape_.is_orderly);
-        } else if (event >= 6 && !chosen.is_away && count(&gc_machine::is_away) + 3 <= machines_.size()) {
+        } else if (event >= 6 && !chosen.is_away && count(&gc_machine::is_away) + 3 <= cluster_.size()) {
             send_away(chosen, event == 9 && is_full_mesh());
         }
         if (shape_.delta.switch_delay > 1s) {
@@ -120,10 +119,8 @@ public:
     [[nodiscard]] std::string heal() {
         is_writing_ = false;
         world_.calm();
-        const net::nanoseconds late = world_.elapsed() + gc_healing_max;
-        std::string wrong = "not judged yet";
-        while (!wrong.empty() && world_.elapsed() < late) {
-            for (gc_machine& each : machines_) {
+        std::string wrong = cluster_.repeat(gc_healing_max, [this] {
+            for (gc_machine& each : cluster_) {
                 if (each.has_left) {
                     remove_member(each, departure::with_loss);
                     stop_dialling(each);
@@ -136,12 +133,10 @@ public:
                 first().post([&at = first()] { at->admin().repair_now(); });
             }
             world_.run_for(1s);
-            if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
-                world_.note(wrong.empty() ? "all nodes hold the same content" : wrong);
-            }
-        }
+            return judge_convergence();
+        });
         wrong = wrong.empty() ? judge_content() : wrong;
-        for (const gc_machine& each : machines_) {
+        for (const gc_machine& each : cluster_) {
             if (!wrong.empty() && each.is_running()) {
                 each.note(ledger_.describe(*each, wrong));
             }
@@ -166,8 +161,8 @@ private:
     }
 
     void add_machine() {
-        gc_machine& own = machines_.emplace_back();
-        own.options = options_of(node_id(machines_.size()));
+        gc_machine& own = cluster_.add();
+        own.options = options_of(node_id(cluster_.size()));
         own.types = ledger::types();
         own.serve = [this, &own](replication::node& peer) {
             if (retires_early_) {
@@ -179,7 +174,6 @@ private:
         own.on_end = [this, &own] {
             process_ends(own);
         };
-        world_.add_node(own.program());
     }
 
     [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, changing_cluster* all,
@@ -236,19 +230,19 @@ private:
     void process_ends(const gc_machine& own) {
         const replication::node_status last = own->status();
         stale_handovers_ += last.delta.stale_handovers;
-        may_have_lost_ = may_have_lost_ || std::ranges::none_of(machines_, [&](const gc_machine& other) {
+        may_have_lost_ = may_have_lost_ || std::ranges::none_of(cluster_, [&](const gc_machine& other) {
                              return &other != &own && other.is_running() && !other.has_left &&
                                     expand(last.has).leq(expand(other->status().has));
                          });
     }
 
     [[nodiscard]] std::size_t count(bool gc_machine::* flag) const {
-        return static_cast<std::size_t>(std::ranges::count(machines_, true, flag));
+        return static_cast<std::size_t>(std::ranges::count(cluster_, true, flag));
     }
 
     [[nodiscard]] std::uint64_t stale_handovers() const {
         std::uint64_t sum = stale_handovers_;
-        for (const gc_machine& each : machines_) {
+        for (const gc_machine& each : cluster_) {
             sum += each.is_running() ? each->status().delta.stale_handovers : 0;
         }
         return sum;
@@ -283,9 +277,9 @@ private:
 
     /// Makes a node write many batches at once, and delays their delivery to one of its peers.
     void delay_burst() {
-        gc_machine& from = machines_[random_.below(machines_.size())];
+        gc_machine& from = cluster_.any(random_);
         const gc_machine& to =
-            machines_[(from.options.id - 1 + random_.between(1, machines_.size() - 1)) % machines_.size()];
+            cluster_[(from.options.id - 1 + random_.between(1, cluster_.size() - 1)) % cluster_.size() + 1];
         world_.clog(from.machine(), to.machine());
         world_.after(900ms, [this, &from, &to] { world_.unclog(from.machine(), to.machine()); });
         from.post([this, &from] {
@@ -317,7 +311,7 @@ private:
     /// If no node has loaded, all wait for every peer that they dial.
     void stop_dialling(const gc_machine& gone) {
         const std::string address = gone.address();
-        for (gc_machine& each : machines_) {
+        for (gc_machine& each : cluster_) {
             if (each.is_running() && each->is_loading()) {
                 each.post([&each, address] { each->admin().stop_dialling(address); });
             }
@@ -329,8 +323,8 @@ private:
             world_.kill(gone.machine());
         }
         const auto asked = std::ranges::find_if(
-            machines_, [](const gc_machine& each) { return !each.is_away && each.is_running(); });
-        if (asked != machines_.end()) {
+            cluster_, [](const gc_machine& each) { return !each.is_away && each.is_running(); });
+        if (asked != cluster_.end()) {
             asked->forgets.request(gone.options.id, kind);
         }
     }
@@ -356,11 +350,11 @@ private:
         return all;
     }
 
-    [[nodiscard]] gc_machine& first() { return *std::ranges::find(machines_, false, &gc_machine::has_left); }
+    [[nodiscard]] gc_machine& first() { return *std::ranges::find(cluster_, false, &gc_machine::has_left); }
 
     [[nodiscard]] std::string judge_convergence() {
         std::string unforgotten;
-        for (const gc_machine& each : machines_) {
+        for (const gc_machine& each : cluster_) {
             const std::string who = "node " + std::to_string(each.options.id) + " ";
             if (each.has_left) {
                 continue;
@@ -405,7 +399,6 @@ private:
     const cluster_shape shape_;
     net::sim::random_source random_;
     ledger ledger_;
-    std::deque<gc_machine> machines_;
     bool is_writing_ = true;
     bool requests_full_syncs_ = false;
     bool retires_early_ = false;
@@ -413,8 +406,8 @@ private:
     /// True if a process has ended with batches that no other process had.
     bool may_have_lost_ = false;
     std::uint64_t stale_handovers_ = 0;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<gc_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 [[nodiscard]] cluster_shape draw_gc_shape(net::sim::random_source& random) {

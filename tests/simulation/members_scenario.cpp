@@ -9,7 +9,6 @@
 // lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency.hpp>
@@ -25,7 +24,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -76,6 +74,14 @@ struct member_machine : test_node {
         const auto disk = get()->status().durability;
         return disk && disk->needs_restart;
     }
+
+private:
+    [[nodiscard]] net::task<> run(net::sim::node& on) override {
+        if (is_wanted) {
+            net::task<> whole = test_node::run(on);
+            co_await std::move(whole);
+        }
+    }
 };
 
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
@@ -100,14 +106,14 @@ public:
     agreeing_cluster(const net::sim::run_options& options, const net::sim::plan& plan)
         : random_(options.seed, "members"), voters_max_(random_.between(3, 7)),
           ledger_(options.seed, random_.between(1, 4)),
-          world_(options.seed, without_silent_damage(plan), options.journal) {
+          cluster_(options.seed, without_silent_damage(plan), options.journal) {
         const std::uint64_t size = random_.between(3, 9);
         const std::uint64_t initial_members = random_.between(1, 3);
         for (node_id id = 1; id <= size; ++id) {
             add_machine(id, id <= initial_members);
         }
-        const auto damaged = std::ranges::find(machines_, false, &member_machine::can_vote);
-        if (plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0 && damaged != machines_.end()) {
+        const auto damaged = std::ranges::find(cluster_, false, &member_machine::can_vote);
+        if (plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0 && damaged != cluster_.end()) {
             damaged->keeps_data = damaged->has_damaging_disk = true;
             world_.change_disk(damaged->machine(), plan.disk);
         }
@@ -120,15 +126,15 @@ public:
     [[nodiscard]] const std::string& violation() const noexcept { return judge_.violation(); }
 
     [[nodiscard]] std::string describe() const {
-        return std::to_string(machines_.size()) + " nodes, " +
-               std::to_string(std::ranges::count(machines_, true, &member_machine::can_vote)) +
+        return std::to_string(cluster_.size()) + " nodes, " +
+               std::to_string(std::ranges::count(cluster_, true, &member_machine::can_vote)) +
                " that can vote, " + std::to_string(judge_.latest()) + " lists" +
                (has_stale_handover() ? ", a stale handover" : "");
     }
 
     /// Causes a random event, and lets some time pass.
     void disturb() {
-        member_machine& chosen = machines_[random_.below(machines_.size())];
+        member_machine& chosen = cluster_.any(random_);
         const std::uint64_t event = random_.below(20);
         if (chosen.is_gone) {
             // Only time passes.
@@ -143,7 +149,7 @@ public:
         } else if (event < 17) {
             delay_list(chosen);
         } else if (event == 17 && random_.below(3) == 0) {
-            for (member_machine& each : machines_) {
+            for (member_machine& each : cluster_) {
                 restart(each, true, true);
             }
         }
@@ -155,23 +161,21 @@ public:
         // If full disks have refused all writes so far, the clients go on until one succeeds.
         is_writing_ = writes() == 0;
         world_.calm();
-        machines_.front().is_wanted = true;
-        std::string wrong = "not judged yet";
-        while (!wrong.empty() && violation().empty() && world_.calm_for() < members_healing_max) {
-            std::ranges::for_each(machines_, [this](member_machine& each) { attend(each); });
+        cluster_[1].is_wanted = true;
+        std::string wrong = cluster_.repeat(members_healing_max, [this]() -> std::string {
+            std::ranges::for_each(cluster_, [this](member_machine& each) { attend(each); });
             if (has_stale_handover()) {
-                machines_.front().post([this] { machines_.front()->admin().repair_now(); });
+                cluster_[1].post([this] { cluster_[1]->admin().repair_now(); });
             }
             pass(1s);
-            if (std::exchange(is_writing_, writes() == 0)) {
-                continue;
+            if (!violation().empty()) {
+                return {};
             }
-            if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
-                world_.note(wrong.empty() ? "all nodes hold the same list and content" : wrong);
-            }
-        }
+            const bool was_writing = std::exchange(is_writing_, writes() == 0);
+            return was_writing ? "the clients still write" : judge_convergence();
+        });
         wrong = !violation().empty() ? violation() : wrong.empty() ? judge_content() : wrong;
-        for (const member_machine& each : machines_) {
+        for (const member_machine& each : cluster_) {
             if (!wrong.empty() && each.is_running()) {
                 each.note(ledger_.describe(*each, wrong));
             }
@@ -183,7 +187,7 @@ private:
     // --- Processes.
 
     void add_machine(node_id id, bool is_wanted) {
-        member_machine& own = machines_.emplace_back();
+        member_machine& own = cluster_.add();
         own.id = id;
         own.can_vote = id == 1 || random_.below(3) > 0;
         own.keeps_data = own.can_vote && random_.below(2) == 0;
@@ -205,15 +209,6 @@ private:
         own.on_end = [this, &own] {
             process_ends(own);
         };
-        world_.add_node([&own, program = own.program()](net::sim::node& machine) {
-            return run_if_wanted(own, program(machine));
-        });
-    }
-
-    [[nodiscard]] static net::task<> run_if_wanted(const member_machine& own, net::task<> process) {
-        if (own.is_wanted) {
-            co_await std::move(process);
-        }
     }
 
     [[nodiscard]] net::task<> prepare(member_machine& own) {
@@ -227,10 +222,9 @@ private:
     void configure(member_machine& own) {
         replication::node_options& options = own.options;
         vary_packing(options);
-        const member_machine& any = machines_[random_.below(machines_.size())];
+        const member_machine& any = cluster_.any(random_);
         const bool has_moved = own.port() != first_member_port;
-        options.peers = {
-            (!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
+        options.peers = {(!has_moved && judge_.members().contains(any.id) ? any : cluster_[1]).address()};
         options.tuning.session.ping_interval = 400ms;
         options.links.silence_max = 1200ms;
         options.tuning.session.longest_pause = 500ms;
@@ -273,7 +267,7 @@ private:
                     co_await make_durable(peer);
                 }
             }
-            co_await net::sleep_for(std::chrono::milliseconds(random_.below(80 * machines_.size())));
+            co_await net::sleep_for(std::chrono::milliseconds(random_.below(80 * cluster_.size())));
         }
     }
 
@@ -335,7 +329,7 @@ private:
             return;
         }
         crdt::version_vector elsewhere;
-        for (const member_machine& each : machines_) {
+        for (const member_machine& each : cluster_) {
             // A node that leaves or reloads relies on the reports of this process, and may be about to drop its data.
             if (&each != &own && each.is_running() && each.is_wanted &&
                 !each.process->leave_wanted.is_set() && !each->is_loading()) {
@@ -390,7 +384,8 @@ private:
     /// barriers.
     void delay_list(const member_machine& late) {
         world_.stall_disk(late.machine(), 2500ms);
-        member_machine& other = machines_[(late.id + random_.below(machines_.size() - 1)) % machines_.size()];
+        member_machine& other =
+            cluster_.nodes()[(late.id + random_.below(cluster_.size() - 1)) % cluster_.size()];
         if (other.is_wanted) {
             other.post([&other] { other.process->leave_wanted.set(); });
         } else if (!other.is_gone) {
@@ -416,9 +411,9 @@ private:
     }
 
     void ask_to_remove(const member_machine& removed, departure kind) {
-        const std::size_t first = random_.below(machines_.size());
-        for (std::size_t step = 0; step < machines_.size(); ++step) {
-            member_machine& asked = machines_[(first + step) % machines_.size()];
+        const std::size_t first = random_.below(cluster_.size());
+        for (std::size_t step = 0; step < cluster_.size(); ++step) {
+            member_machine& asked = cluster_.nodes()[(first + step) % cluster_.size()];
             if (asked.is_running() && !asked.is_isolated && judge_.members().contains(asked.id)) {
                 asked.process->removals[removed.id] = kind;
                 return;
@@ -428,7 +423,7 @@ private:
 
     /// True if node 1 names a former member that is switched off as the reason why it cannot forget.
     [[nodiscard]] bool pins_objects(const member_machine& own) const {
-        const member_machine& first = machines_.front();
+        const member_machine& first = cluster_[1];
         return !own.is_wanted && !judge_.members().contains(own.id) && first.is_running() &&
                first->status().gc.blocked_by == own.id;
     }
@@ -444,7 +439,7 @@ private:
         if (!own.is_running()) {
             return;
         }
-        const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
+        const bool is_last_voter = std::ranges::none_of(cluster_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
         if (own->admin().is_fenced() || own.needs_restart() ||
@@ -454,14 +449,14 @@ private:
         } else if (const auto row = judge_.members().find(own.id);
                    row == judge_.members().end() || row->second.empty()) {
             // No member dials this node, and the address that it was given may lead to no other member.
-            const auto guide = std::ranges::find_if(machines_, [&](const member_machine& each) {
+            const auto guide = std::ranges::find_if(cluster_, [&](const member_machine& each) {
                 return each.id != own.id &&
                        (each.id == 1 || (each.is_running() && judge_.members().contains(each.id)));
             });
-            if (guide != machines_.end()) {
+            if (guide != cluster_.end()) {
                 own.post([&own, address = guide->address()] { own->admin().dial(address); });
             }
-        } else if (std::ranges::all_of(machines_, [](const member_machine& each) {
+        } else if (std::ranges::all_of(cluster_, [](const member_machine& each) {
                        return !each.is_running() || each->is_loading();
                    })) {
             drop_outdated_peer(own);
@@ -474,7 +469,7 @@ private:
         const auto is_there = [&](const member_machine& each) {
             return (each.is_wanted || each.id == 1) && each.address() == targets.front().name;
         };
-        if (!targets.empty() && std::ranges::none_of(machines_, is_there)) {
+        if (!targets.empty() && std::ranges::none_of(cluster_, is_there)) {
             own.post([&own, address = targets.front().name] { own->admin().stop_dialling(address); });
         }
     }
@@ -484,7 +479,7 @@ private:
     [[nodiscard]] std::string judge_convergence() {
         std::map<node_id, std::string> wanted;
         std::size_t disks = 0;
-        for (const member_machine& each : machines_) {
+        for (const member_machine& each : cluster_) {
             if (!each.is_wanted && each.id != 1) {
                 continue;
             }
@@ -501,7 +496,7 @@ private:
         }
         std::size_t voters = 0;
         for (const auto& [id, address] : wanted) {
-            const member_machine& each = machines_[id - 1];
+            const member_machine& each = cluster_[id];
             if (const std::string wrong = judge_member(each); !wrong.empty()) {
                 return "node " + std::to_string(id) + " " + wrong;
             }
@@ -517,7 +512,7 @@ private:
     }
 
     [[nodiscard]] std::string judge_member(const member_machine& own) {
-        const replication::node& first = *machines_.front();
+        const replication::node& first = *cluster_[1];
         const replication::node_status status = own->status();
         if (own.process->members->status().number != judge_.latest()) {
             return "does not use the latest list";
@@ -546,11 +541,11 @@ private:
     }
 
     [[nodiscard]] std::string judge_content() {
-        replication::node& first = *machines_.front();
+        replication::node& first = *cluster_[1];
         const crdt::version_vector joined = first.status().has;
         for (const auto& [origin, number] : ledger_.written()) {
             const auto excused = surviving_.find(origin);
-            const member_machine& writer = machines_[origin.node - 1];
+            const member_machine& writer = cluster_[origin.node];
             const std::uint64_t on_disk =
                 writer.is_wanted && !writer.has_damaging_disk ? durable_.at(origin) : 0;
             const std::uint64_t held =
@@ -568,7 +563,7 @@ private:
     /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ
     /// until they compare their objects (docs/reference/guarantees.md).
     [[nodiscard]] bool has_stale_handover() const {
-        return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
+        return stale_handovers_ > 0 || std::ranges::any_of(cluster_, [](const member_machine& each) {
                    return each.is_running() && each->status().delta.stale_handovers > 0;
                });
     }
@@ -577,15 +572,14 @@ private:
     const std::size_t voters_max_;
     ledger ledger_;
     members_judge judge_;
-    std::deque<member_machine> machines_;
     bool is_writing_ = true;
     /// The writes that were confirmed to be on their node's disk.
     crdt::version_vector durable_;
     /// For each origin of which some batches have been without a running holder: the last batch before those.
     std::map<crdt::replica_id, std::uint64_t> surviving_;
     std::uint64_t stale_handovers_ = 0;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<member_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

@@ -25,7 +25,7 @@ struct placed_service {
     replication::keyspace_operation<placed_text, std::string> set;
 };
 
-/// Machines must be added to their world in the order of their ids.
+/// Machines must be added to their cluster in the order of their ids.
 struct placed_machine : test_node {
     /// The machine dials all of the first `initial_members` nodes, and all nodes with a lower id.
     placed_machine(node_id id, std::uint64_t initial_members);

@@ -13,7 +13,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <deque>
 #include <string>
 #include <vector>
 
@@ -57,8 +56,9 @@ public:
           size_(initial_members_ + (keeps_members_ ? 1 : random_.between(1, 3))),
           layout_{"placed", static_cast<std::uint32_t>(random_.between(1, 8)),
                   random_.below(2) == 0 ? 3 : static_cast<std::uint32_t>(random_.between(1, 4))},
-          has_small_frames_(random_.below(2) == 0), world_(options.make_world(draw_plan(options.seed))) {
-        while (machines_.size() < initial_members_) {
+          has_small_frames_(random_.below(2) == 0),
+          cluster_(options.seed, options.adjusted(draw_plan(options.seed)), options.journal) {
+        while (cluster_.size() < initial_members_) {
             add_machine();
         }
     }
@@ -71,12 +71,12 @@ public:
         converge();
         // All nodes must be able to write again, and these writes must spread, too.
         is_calm_ = true;
-        for (placed_machine& each : machines_) {
+        for (placed_machine& each : cluster_) {
             submit(each);
         }
         world_.run_for(1s);
         converge();
-        net::sim::outcome found = net::sim::conclude(world_, violation_);
+        net::sim::outcome found = cluster_.conclude();
         found.about = std::to_string(initial_members_) + " to " + std::to_string(size_) + " nodes, " +
                       std::to_string(layout_.shards) + " shards with factor " +
                       std::to_string(layout_.factor) + (keeps_members_ ? ", no crashes" : "");
@@ -96,10 +96,8 @@ private:
 
     [[nodiscard]] std::size_t majority() const noexcept { return layout_.factor / 2 + 1; }
 
-    void blame(const std::string& wrong) { violation_ = violation_.empty() ? wrong : violation_; }
-
     void add_machine() {
-        placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), initial_members_);
+        placed_machine& made = cluster_.add(node_id(cluster_.size() + 1), initial_members_);
         made.layout = layout_;
         made.options.tuning.keyspaces.moves_max = random_.between(1, 4);
         made.options.tuning.keyspaces.requests_max = random_.between(1, 16);
@@ -120,49 +118,46 @@ private:
         made.on_end = [this, &made] {
             count_crash(made);
         };
-        world_.add_node(made.program());
     }
-
-    [[nodiscard]] placed_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
 
     // --- The workload.
 
     void use_under_faults() {
         const std::uint64_t pause_max_us = random_.between(20'000, 80'000);
         const bool has_orderly_stops = !keeps_members_ && random_.below(4) == 0;
-        while (world_.elapsed() < placement_faulty && violation_.empty()) {
+        while (world_.elapsed() < placement_faulty && !cluster_.has_failed()) {
             world_.run_for(std::chrono::microseconds(random_.between(1, pause_max_us)));
             judge_copies();
-            submit(any_machine());
-            if (machines_.size() < size_ && random_.below(40) == 0) {
+            submit(cluster_.any(random_));
+            if (cluster_.size() < size_ && random_.below(40) == 0) {
                 add_machine();
             }
             if (!keeps_members_) {
                 remove_members(has_orderly_stops);
             }
         }
-        while (machines_.size() < size_) {
+        while (cluster_.size() < size_) {
             add_machine();
         }
     }
 
     void remove_members(bool has_orderly_stops) {
         if (leaver_ == nullptr && random_.below(150) == 0) {
-            leaver_ = &any_machine();
+            leaver_ = &cluster_.any(random_);
             world_.kill(leaver_->machine());
         }
         // This succeeds only for a node that is down or cut off. The member lists then differ.
-        if (const placed_machine& by = any_machine(); by.is_running() && random_.below(4) == 0) {
-            forgetters_[by.options.id].request(any_machine().options.id);
+        if (const placed_machine& by = cluster_.any(random_); by.is_running() && random_.below(4) == 0) {
+            forgetters_[by.options.id].request(cluster_.any(random_).options.id);
         }
-        if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
+        if (placed_machine& chosen = cluster_.any(random_); has_orderly_stops && &chosen != leaver_) {
             random_.below(50) == 0 ? world_.stop(chosen.machine()) : world_.start(chosen.machine());
         }
     }
 
     void submit(placed_machine& on) {
         const std::size_t key = random_.below(placed_keys);
-        if (!on.is_running() || !violation_.empty()) {
+        if (!on.is_running() || cluster_.has_failed()) {
             return;
         }
         const net::nanoseconds timeout =
@@ -177,7 +172,7 @@ private:
 
     [[nodiscard]] net::task<> write(placed_service* on, std::size_t key, std::size_t digit,
                                     net::nanoseconds timeout) {
-        const bool must_succeed = is_calm_ && machines_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
+        const bool must_succeed = is_calm_ && cluster_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
         const std::int64_t amount = std::int64_t{1} << (2 * digit);
         const replication::result<replication::acknowledgements> result = co_await on->space.update(
             on->increment, placed_key(key), amount, replication::consistency_level::majority, timeout);
@@ -188,7 +183,7 @@ private:
             world_.note(describe_write(key, digit) + " in shard " +
                         std::to_string(on->space.shard_of(placed_key(key))) + ": " + to_string(result.value));
         } else if (!result && must_succeed) {
-            blame("a write fails after all faults have ended: " + result.reason);
+            cluster_.blame("a write fails after all faults have ended: " + result.reason);
         }
     }
 
@@ -198,7 +193,7 @@ private:
             placed_key(key), replication::consistency_level::majority, timeout);
         for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
             if (before[digit].is_acknowledged && digit_of(result.value.value(), digit) == 0) {
-                blame("a majority read misses the acknowledged " + describe_write(key, digit));
+                cluster_.blame("a majority read misses the acknowledged " + describe_write(key, digit));
             }
         }
     }
@@ -228,13 +223,13 @@ private:
         for (std::size_t key = 0; key < placed_keys; ++key) {
             std::array<std::size_t, digits_per_key> copies{};
             std::array<std::size_t, digits_per_key> held{};
-            for (const placed_machine& each : machines_) {
+            for (const placed_machine& each : cluster_) {
                 const std::int64_t value = value_at(each, key);
                 const bool holds =
                     value != 0 && status_at(each, key).role == replication::shard_role::holding;
                 for (std::size_t digit = 0; value != 0 && digit < digits_per_key; ++digit) {
                     if (digit_of(value, digit) > 1) {
-                        blame(describe_write(key, digit) + " was applied twice");
+                        cluster_.blame(describe_write(key, digit) + " was applied twice");
                     }
                     copies[digit] += digit_of(value, digit) != 0 ? 1 : 0;
                     held[digit] += digit_of(value, digit) != 0 && holds ? 1 : 0;
@@ -244,26 +239,21 @@ private:
                 placed_write& each = writes_[key][digit];
                 each.crashes = held[digit] >= majority() ? 0 : each.crashes;
                 if (each.is_acknowledged && copies[digit] + each.crashes < majority()) {
-                    blame("the acknowledged " + describe_write(key, digit) + " has too few copies");
+                    cluster_.blame("the acknowledged " + describe_write(key, digit) + " has too few copies");
                 } else if (each.outcome == replication::outcome::rejected && copies[digit] > 0) {
-                    blame("the rejected " + describe_write(key, digit) + " was applied");
+                    cluster_.blame("the rejected " + describe_write(key, digit) + " was applied");
                 }
             }
         }
     }
 
     void converge() {
-        const net::nanoseconds deadline = world_.elapsed() + placement_healing_max;
-        std::string wrong = "not started";
-        while (!wrong.empty() && violation_.empty() && world_.elapsed() < deadline) {
-            for (const placed_machine& each : machines_) {
-                maintain(each);
-            }
+        cluster_.blame(cluster_.repeat(placement_healing_max, [this] {
+            std::ranges::for_each(cluster_, [this](const placed_machine& each) { maintain(each); });
             world_.run_for(100ms);
             judge_copies();
-            wrong = find_unfinished();
-        }
-        blame(wrong);
+            return find_unfinished();
+        }));
     }
 
     /// Does an operator's work.
@@ -271,18 +261,16 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.is_running() && each->admin().is_fenced()) {
-            world_.kill(each.machine()); // it started with a clock that was behind
-        } else if (each.is_running() && leaver_ != nullptr) {
+        if (each.is_running() && !each->admin().is_fenced() && leaver_ != nullptr) {
             forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
             each->admin().stop_dialling(leaver_->address());
         }
-        world_.start(each.machine());
+        cluster_.revive(each);
     }
 
     [[nodiscard]] std::string find_unfinished() const {
         std::vector<const placed_machine*> members;
-        for (const placed_machine& each : machines_) {
+        for (const placed_machine& each : cluster_) {
             if (&each == leaver_) {
                 continue;
             }
@@ -304,7 +292,7 @@ private:
                         value_at(*each, key) != 0) {
                         return node + " has not freed its copy of " + placed_key(key);
                     }
-                } else if (value_at(*each, key) != value_at(machines_[replicas.front() - 1], key)) {
+                } else if (value_at(*each, key) != value_at(cluster_[replicas.front()], key)) {
                     return node + " differs from another holder in " + placed_key(key);
                 }
             }
@@ -322,12 +310,11 @@ private:
     const bool has_small_frames_;
     std::array<std::vector<placed_write>, placed_keys> writes_;
     std::uint64_t acknowledged_ = 0;
-    std::string violation_;
     bool is_calm_ = false;
-    std::deque<placed_machine> machines_;
     std::map<node_id, forgetter> forgetters_;
     const placed_machine* leaver_ = nullptr;
-    net::sim::world world_;
+    scenario_cluster<placed_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

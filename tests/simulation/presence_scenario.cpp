@@ -2,7 +2,6 @@
 // or with a long partition. Then come outages of less than 3 s, during which no entry may disappear. At last an owner
 // dies or stops, and its entries must disappear in time.
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/presence.hpp>
@@ -15,7 +14,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <functional>
 #include <map>
 #include <set>
@@ -78,19 +76,14 @@ public:
     explicit presence_cluster(const net::sim::run_options& options)
         : random_(options.seed, "presence scenario"), is_full_mesh_(random_.below(3) == 0),
           has_faults_(random_.below(4) == 0),
-          world_(options.make_world(draw_presence_plan(options.seed, has_faults_))) {
-        machines_.resize(random_.between(3, is_full_mesh_ ? 4 : 6));
-        for (std::size_t index = 0; index < machines_.size(); ++index) {
-            configure(index);
+          cluster_(options.seed, options.adjusted(draw_presence_plan(options.seed, has_faults_)),
+                   options.journal) {
+        const std::size_t size = random_.between(3, is_full_mesh_ ? 4 : 6);
+        for (std::size_t index = 0; index < size; ++index) {
+            add_machine(index);
         }
-        owner_ = &any_machine();
+        owner_ = &cluster_.any(random_);
         owner_->makes_entries = true;
-        for (presence_machine& each : machines_) {
-            each.on_start = [this, &each](replication::node&) {
-                start(each);
-            };
-            world_.add_node(each.program());
-        }
     }
 
     [[nodiscard]] net::sim::outcome run() {
@@ -112,20 +105,23 @@ public:
         }
         expect_views("after the outages", 1s);
         is_strict_ = false;
-        if (wrong_.empty()) {
+        if (!cluster_.has_failed()) {
             end_owner();
         }
-        net::sim::outcome found = net::sim::conclude(world_, wrong_);
-        found.about = std::to_string(machines_.size()) + " nodes in a " +
-                      (is_full_mesh_ ? "full" : "partial") + " mesh";
+        net::sim::outcome found = cluster_.conclude();
+        found.about =
+            std::to_string(cluster_.size()) + " nodes in a " + (is_full_mesh_ ? "full" : "partial") + " mesh";
         found.operations = names_;
         return found;
     }
 
 private:
-    /// Links a machine to earlier ones. Either side of a link dials, or both do.
-    void configure(std::size_t index) {
-        presence_machine& made = machines_[index];
+    /// Adds a machine, and links it to earlier ones. Either side of a link dials, or both do.
+    void add_machine(std::size_t index) {
+        presence_machine& made = cluster_.add();
+        made.on_start = [this, &made](replication::node&) {
+            start(made);
+        };
         made.options = scenario_options("presence", node_id(index + 1));
         made.options.life.handover_max = 100ms;
         made.options.tuning.loading.links_max_beside_open = 500ms;
@@ -138,7 +134,7 @@ private:
             if (!is_full_mesh_ && earlier != parent && random_.below(6) != 0) {
                 continue;
             }
-            presence_machine& other = machines_[earlier];
+            presence_machine& other = cluster_.nodes()[earlier];
             made.neighbours.push_back(&other);
             other.neighbours.push_back(&made);
             const std::uint64_t side = random_.below(3);
@@ -192,9 +188,9 @@ private:
 
     void work_for(net::nanoseconds time) {
         const net::nanoseconds end = world_.elapsed() + time;
-        while (world_.elapsed() < end && wrong_.empty()) {
+        while (world_.elapsed() < end && !cluster_.has_failed()) {
             world_.run_for(std::min(up_to(400ms), end - world_.elapsed()));
-            const presence_machine& on = any_machine();
+            const presence_machine& on = cluster_.any(random_);
             try {
                 if (on.makes_entries && on.is_running()) {
                     change(*on.process);
@@ -214,9 +210,9 @@ private:
         const net::nanoseconds length =
             random_.below(2) == 0 ? presence_outage_max : up_to(presence_outage_max);
         const std::uint64_t pattern = random_.below(4);
-        presence_machine* const isolated = pattern == 0 ? owner_ : &any_machine();
+        presence_machine* const isolated = pattern == 0 ? owner_ : &cluster_.any(random_);
         const bool flaps = pattern == 3 || random_.below(4) == 0;
-        for (presence_machine& one : machines_) {
+        for (presence_machine& one : cluster_) {
             for (presence_machine* const other : one.neighbours) {
                 if (pattern < 2 ? &one != isolated : random_.below(2) == 0) {
                     continue;
@@ -275,9 +271,8 @@ private:
         const net::nanoseconds pause = up_to(4500ms);
         world_.run_for(pause);
         // A node that starts in the meantime learns of the dead owner from its peers.
-        if (presence_machine& restarted = any_machine(); &restarted != owner_) {
-            world_.kill(restarted.machine());
-            world_.start(restarted.machine());
+        if (presence_machine& restarted = cluster_.any(random_); &restarted != owner_) {
+            cluster_.restart_at_once(restarted);
         }
         expect_gone("6 s after it died", 6s - pause);
     }
@@ -290,12 +285,9 @@ private:
         };
         const net::nanoseconds deadline = world_.elapsed() + 45s;
         while (world_.elapsed() < deadline &&
-               !(find_wrong_view().empty() && std::ranges::all_of(machines_, has_all_links))) {
-            for (const presence_machine& each : machines_) {
-                if (each.is_running() && each->admin().is_fenced()) {
-                    world_.kill(each.machine()); // it started with a clock that was behind
-                }
-                world_.start(each.machine());
+               !(find_wrong_view().empty() && std::ranges::all_of(cluster_, has_all_links))) {
+            for (const presence_machine& each : cluster_) {
+                cluster_.revive(each);
             }
             world_.run_for(250ms);
         }
@@ -308,7 +300,7 @@ private:
                const replication::presence_entry<presence_value>& entry) {
         using enum replication::presence_event;
         const auto [name, value] = entry.value;
-        const presence_machine& owner = machines_[entry.owner.node - 1];
+        const presence_machine& owner = cluster_[entry.owner.node];
         const char* mistake = nullptr;
         if (seen.contains(name) == (what == joined)) {
             mistake = " got events that do not add up, for";
@@ -318,7 +310,7 @@ private:
             mistake = " hid, after an outage of less than 3 s,";
         }
         if (mistake != nullptr) {
-            blame(at.name() + mistake + " an entry of node " + std::to_string(entry.owner.node));
+            cluster_.blame(at.name() + mistake + " an entry of node " + std::to_string(entry.owner.node));
         }
         if (what == left) {
             seen.erase(name);
@@ -341,7 +333,7 @@ private:
     }
 
     [[nodiscard]] std::string find_wrong_view() const {
-        for (const presence_machine& each : machines_) {
+        for (const presence_machine& each : cluster_) {
             if (!each.is_running()) {
                 return each.name() + " is not running";
             }
@@ -360,13 +352,8 @@ private:
     }
 
     void expect_views(const std::string& when, net::nanoseconds within) {
-        for (const net::nanoseconds end = world_.elapsed() + within;
-             world_.elapsed() < end && !find_wrong_view().empty();) {
-            world_.run_for(50ms);
-        }
-        if (const std::string found = find_wrong_view(); !found.empty()) {
-            blame(found + ", " + when);
-        }
+        const std::string found = cluster_.poll(50ms, within, [this] { return find_wrong_view(); });
+        cluster_.blame(found.empty() ? "" : when + ": " + found);
     }
 
     void expect_gone(const std::string& when, net::nanoseconds after) {
@@ -374,21 +361,12 @@ private:
         const auto is_of_owner = [this](const auto& entry) {
             return entry.owner.node == owner_->options.id;
         };
-        for (const presence_machine& each : machines_) {
+        for (const presence_machine& each : cluster_) {
             if (each.is_running() && std::ranges::any_of(each.process->room.entries(), is_of_owner)) {
-                blame(each.name() + " shows entries of " + owner_->name() + ", " + when);
+                cluster_.blame(each.name() + " shows entries of " + owner_->name() + ", " + when);
             }
         }
     }
-
-    void blame(std::string what) {
-        if (wrong_.empty()) {
-            world_.note(what);
-            wrong_ = std::move(what);
-        }
-    }
-
-    [[nodiscard]] presence_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
 
     [[nodiscard]] net::nanoseconds up_to(net::nanoseconds most) {
         return net::nanoseconds(random_.between(0, static_cast<std::uint64_t>(most.count())));
@@ -397,15 +375,14 @@ private:
     net::sim::random_source random_;
     const bool is_full_mesh_;
     const bool has_faults_;
-    std::deque<presence_machine> machines_;
     /// A machine that certainly has entries.
     presence_machine* owner_ = nullptr;
     const presence_machine* isolated_ = nullptr;
     /// True while only its owner may make an entry disappear.
     bool is_strict_ = false;
     std::uint64_t names_ = 0;
-    std::string wrong_;
-    net::sim::world world_;
+    scenario_cluster<presence_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

@@ -56,8 +56,8 @@ namespace {
 
 raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                            net::sim::journal_sink journal)
-    : shape_(std::move(shape)), random_(seed, "raft"), clients_(world_),
-      world_(seed, options, std::move(journal)) {
+    : shape_(std::move(shape)), random_(seed, "raft"), clients_(world()),
+      cluster_(seed, options, std::move(journal)) {
     for (node_id id = 1; id <= shape_.nodes; ++id) {
         add_machine(id);
     }
@@ -65,7 +65,7 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, ra
 
 const std::vector<raft_safety::member>& raft_cluster::running() const {
     running_.clear();
-    for (const host& each : machines_) {
+    for (const host& each : cluster_) {
         if (each.core() != nullptr) {
             running_.push_back(each.core());
         }
@@ -75,18 +75,18 @@ const std::vector<raft_safety::member>& raft_cluster::running() const {
 
 bool raft_cluster::run_until(const std::function<bool()>& done, net::nanoseconds at_most) {
     const auto is_over = [&] {
-        if (violation_.empty()) {
-            violation_ = safety_.check(running());
+        if (!cluster_.has_failed()) {
+            cluster_.blame(safety_.check(running()));
         }
-        return !violation_.empty() || done();
+        return cluster_.has_failed() || done();
     };
-    return world_.run_until(is_over, at_most) && violation_.empty();
+    return world_.run_until(is_over, at_most) && !cluster_.has_failed();
 }
 
 void raft_cluster::run_for(net::nanoseconds time) {
     const net::nanoseconds end = world_.elapsed() + time;
     run_until([] { return false; }, time);
-    if (violation_.empty() && world_.elapsed() < end) {
+    if (!cluster_.has_failed() && world_.elapsed() < end) {
         world_.run_for(end - world_.elapsed()); // run_until() returned early, since no event was left
     }
 }
@@ -94,7 +94,7 @@ void raft_cluster::run_for(net::nanoseconds time) {
 // --- Processes.
 
 void raft_cluster::add_machine(node_id id) {
-    host& own = machines_.emplace_back();
+    host& own = cluster_.add();
     own.options = scenario_options("raft", id, test_cluster::addresses(shape_.nodes));
     replication::testing::set_options(own.options, shape_.service);
     own.options.life.handover_max = 100ms;
@@ -105,7 +105,6 @@ void raft_cluster::add_machine(node_id id) {
         open_group(own);
         return net::with_scope(&raft_cluster::serve, this, std::ref(own));
     };
-    world_.add_node(own.program());
 }
 
 net::task<> raft_cluster::inflict_damage(host& own) {
@@ -195,32 +194,22 @@ net::task<> raft_cluster::change_byte() {
 
 // --- Events.
 
-raft_cluster::host& raft_cluster::any_machine() {
-    return machines_[random_.below(machines_.size())];
-}
-
 void raft_cluster::disturb_members() {
-    if (const host& chosen = any_machine(); chosen.is_running()) {
+    if (const host& chosen = cluster_.any(random_); chosen.is_running()) {
         chosen.change_wanted->set();
     }
 }
 
 void raft_cluster::damage_disk(bool loses_all) {
     if (run_until([this] { return is_settled(); }, 100ms)) {
-        host& victim = any_machine();
+        host& victim = cluster_.any(random_);
         world_.lose_power(victim.machine());
         (loses_all ? victim.has_empty_disk : victim.has_changed_byte) = true;
     }
 }
 
 void raft_cluster::stop_one() {
-    world_.stop(any_machine().machine());
-}
-
-void raft_cluster::start_all() {
-    for (const host& each : machines_) {
-        world_.start(each.machine());
-    }
+    world_.stop(cluster_.any(random_).machine());
 }
 
 // --- Observations.
@@ -235,7 +224,7 @@ bool raft_cluster::is_complete() const {
 
 raft_cluster::link_traffic raft_cluster::received_bytes() const {
     link_traffic found;
-    for (const host& each : machines_) {
+    for (const host& each : cluster_) {
         if (each.core() != nullptr) {
             const replication::node_status status = each->status();
             for (const replication::link_status& link : status.links) {
@@ -276,9 +265,9 @@ bool raft_cluster::has_leader() const {
 
 bool raft_cluster::is_settled() const {
     return running().size() == shape_.nodes && is_complete() &&
-           std::ranges::all_of(machines_, [&](const host& each) {
+           std::ranges::all_of(cluster_, [&](const host& each) {
                const raft::consensus& core = *each.core();
-               const host& first = machines_.front();
+               const host& first = cluster_[1];
                return core.leader() && core.log().members().is_voter(core.self()) &&
                       !core.log().members().is_joint() && each.group->applied() == core.log().last() &&
                       core.log().last() == first.group->applied() && each.state->hash == first.state->hash;
@@ -287,7 +276,7 @@ bool raft_cluster::is_settled() const {
 
 std::string raft_cluster::describe() const {
     std::string text;
-    for (const host& each : machines_) {
+    for (const host& each : cluster_) {
         text += "node " + std::to_string(each.options.id);
         if (each.core() == nullptr) {
             text += " is down; ";

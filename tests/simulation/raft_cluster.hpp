@@ -3,7 +3,6 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/options.hpp>
 
@@ -13,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -40,7 +38,7 @@ public:
     raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                  net::sim::journal_sink journal);
 
-    [[nodiscard]] net::sim::world& world() noexcept { return world_; }
+    [[nodiscard]] net::sim::world& world() noexcept { return cluster_.world; }
 
     [[nodiscard]] raft_clients& clients() noexcept { return clients_; }
 
@@ -50,7 +48,7 @@ public:
     void run_for(net::nanoseconds time);
 
     /// The first violation of a safety property, or an empty string.
-    [[nodiscard]] const std::string& violation() const noexcept { return violation_; }
+    [[nodiscard]] const std::string& violation() const noexcept { return cluster_.failure(); }
 
     // --- Events.
 
@@ -66,7 +64,7 @@ public:
     /// Stops a random node in an orderly way.
     void stop_one();
 
-    void start_all();
+    void start_all() { cluster_.start_machines(); }
 
     // --- Observations.
 
@@ -118,20 +116,18 @@ private:
     [[nodiscard]] net::task<> administer(host& own);
     [[nodiscard]] net::task<> make_change(host& own);
     [[nodiscard]] net::task<> change_byte();
-    [[nodiscard]] host& any_machine();
     /// Returns the members whose service is running.
     [[nodiscard]] const std::vector<raft_safety::member>& running() const;
 
     raft_shape shape_;
     net::sim::random_source random_;
-    std::deque<host> machines_;
     raft_clients clients_;
     raft_safety safety_;
-    std::string violation_;
     mutable std::vector<raft_safety::member> running_;
     bool is_bootstrapped_ = false;
     bool adds_members_ = true;
-    net::sim::world world_;
+    scenario_cluster<host> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace phoenix::simulation

@@ -15,7 +15,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <iomanip>
 #include <sstream>
 #include <string>
@@ -45,22 +44,21 @@ constexpr double traffic_ratio_max = 1.6;
 class rebalance_cluster {
 public:
     explicit rebalance_cluster(const net::sim::run_options& options)
-        : world_(options.make_world(rebalance_plan())) {
-        while (machines_.size() < rebalance_founders) {
+        : cluster_(options.seed, options.adjusted(rebalance_plan()), options.journal) {
+        while (cluster_.size() < rebalance_founders) {
             add_machine();
         }
         settle();
         preload();
-        for (placed_machine& each : machines_) {
+        for (placed_machine& each : cluster_) {
             each.machine().here().spawn(keep_writing(&each));
         }
         world_.run_for(200ms);
     }
 
     void add_machine() {
-        placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), rebalance_founders);
+        placed_machine& made = cluster_.add(node_id(cluster_.size() + 1), rebalance_founders);
         made.options.links.compression = replication::link_compression::none;
-        world_.add_node(made.program());
     }
 
     /// Runs until all nodes have settled, or for a minute. Returns false in the latter case.
@@ -68,18 +66,16 @@ public:
         const auto is_settled = [](const placed_machine& each) {
             return each.is_running() && each.placed->space.status().is_settled();
         };
-        for (const net::nanoseconds deadline = world_.elapsed() + 60s; world_.elapsed() < deadline;) {
+        const auto round = [&] {
             world_.run_for(10ms);
-            if (std::ranges::all_of(machines_, is_settled)) {
-                return true;
-            }
-        }
-        return false;
+            return std::ranges::all_of(cluster_, is_settled) ? "" : "a node does not settle";
+        };
+        return cluster_.repeat(60s, round).empty();
     }
 
     /// Returns the replicas of each shard.
     [[nodiscard]] replication::shard_map replicas() const {
-        const placed_machine& first = machines_.front();
+        const placed_machine& first = cluster_[1];
         replication::shard_map map;
         while (map.size() < first.layout.shards) {
             map.push_back(first.placed->space.status(static_cast<std::uint32_t>(map.size())).replicas);
@@ -91,7 +87,7 @@ public:
     [[nodiscard]] std::size_t bytes_at_new_replicas(std::size_t count,
                                                     const replication::shard_map& before) const {
         std::size_t bytes = 0;
-        for (const placed_machine& each : machines_) {
+        for (const placed_machine& each : cluster_) {
             const replication::keyspace& space = each.placed->space;
             for (const std::string& key : std::span(acknowledged_).first(count)) {
                 const auto* const found = space.find_here<placed_text>(key);
@@ -109,7 +105,7 @@ public:
         is_loaded_ = false;
         world_.run_for(500ms);
         return static_cast<std::size_t>(std::ranges::count_if(acknowledged_, [&](const std::string& key) {
-            return std::ranges::count_if(machines_, [&](const placed_machine& each) {
+            return std::ranges::count_if(cluster_, [&](const placed_machine& each) {
                        const auto* const found = each.placed->space.find_here<placed_text>(key);
                        return found != nullptr && found->value() == value_for(key);
                    }) != 3;
@@ -143,10 +139,11 @@ private:
 
     /// Writes on the replicas themselves, which saves most of the simulator's work.
     void preload() {
-        const replication::keyspace& space = machines_.front().placed->space;
+        const replication::keyspace& space = cluster_[1].placed->space;
         while (started_ < preloaded_keys) {
             std::string key = next_key();
-            placed_machine& holder = machines_[space.status(space.shard_of(key)).replicas[started_ % 3] - 1];
+            placed_machine& holder =
+                cluster_.nodes()[space.status(space.shard_of(key)).replicas[started_ % 3] - 1];
             holder.machine().here().spawn(write(&*holder.placed, std::move(key)));
         }
         while (acknowledged_.size() + failures_ < preloaded_keys) {
@@ -166,8 +163,8 @@ private:
     std::size_t failures_ = 0;
     std::vector<std::string> acknowledged_;
     bool is_loaded_ = true;
-    std::deque<placed_machine> machines_;
-    net::sim::world world_;
+    scenario_cluster<placed_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 [[nodiscard]] std::uint64_t measure_control_run(net::sim::run_options options, net::nanoseconds time) {

@@ -161,11 +161,9 @@ public:
         field<amount> price{policy::configuration};
     };
 
-    program(net::loop& owner, const replication::node_options& options, release_ledger& ledger)
-        : ledger_(ledger), node_(owner, options, schema()), group_(node_.open_group("till", till_)),
+    program(replication::node& node, release_ledger& ledger)
+        : ledger_(ledger), node_(node), group_(node_.open_group("till", till_)),
           worker_(node_.open_agent<worker>("shared")) {}
-
-    replication::node& node() noexcept override { return node_; }
 
     net::task<> write(net::sim::random_source* random) override {
         const std::uint64_t id = ++ledger_.writes;
@@ -240,7 +238,6 @@ public:
         co_return facts;
     }
 
-private:
     [[nodiscard]] static replication::agents::schema schema() {
         using replication::agents::version;
         replication::type_registry types;
@@ -265,6 +262,7 @@ private:
         }
     }
 
+private:
     [[nodiscard]] static amount amount_of(std::uint64_t id, [[maybe_unused]] bool has_fraction) {
         if constexpr (Release == 1) {
             return id;
@@ -388,23 +386,28 @@ private:
 
     release_ledger& ledger_;
     const std::shared_ptr<till> till_ = std::make_shared<till>(Release);
-    replication::node node_;
+    replication::node& node_;
     replication::raft::group group_;
     replication::agents::agent<worker> worker_;
 };
 
 } // namespace releases
 
-std::unique_ptr<release_program> release_program::start(int release, net::loop& owner,
-                                                        const replication::node_options& options,
+replication::agents::schema release_program::schema_of(int release) {
+    return release == 1   ? releases::program<1>::schema()
+           : release == 2 ? releases::program<2>::schema()
+                          : releases::program<3>::schema();
+}
+
+std::unique_ptr<release_program> release_program::start(int release, replication::node& node,
                                                         release_ledger& ledger) {
     if (release == 1) {
-        return std::make_unique<releases::program<1>>(owner, options, ledger);
+        return std::make_unique<releases::program<1>>(node, ledger);
     }
     if (release == 2) {
-        return std::make_unique<releases::program<2>>(owner, options, ledger);
+        return std::make_unique<releases::program<2>>(node, ledger);
     }
-    return std::make_unique<releases::program<3>>(owner, options, ledger);
+    return std::make_unique<releases::program<3>>(node, ledger);
 }
 
 } // namespace phoenix::simulation

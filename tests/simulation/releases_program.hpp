@@ -11,6 +11,7 @@
 
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>
@@ -42,13 +43,13 @@ struct release_ledger {
 
 class release_program {
 public:
-    /// Throws like the constructor of a node.
-    [[nodiscard]] static std::unique_ptr<release_program>
-    start(int release, net::loop& owner, const replication::node_options& options, release_ledger& ledger);
+    [[nodiscard]] static replication::agents::schema schema_of(int release);
+
+    /// `node` must have the schema of this release, and outlive the program.
+    [[nodiscard]] static std::unique_ptr<release_program> start(int release, replication::node& node,
+                                                                release_ledger& ledger);
 
     virtual ~release_program() = default;
-
-    [[nodiscard]] virtual replication::node& node() noexcept = 0;
 
     /// Makes one random write, and checks the values that it meets.
     [[nodiscard]] virtual net::task<> write(net::sim::random_source* random) = 0;

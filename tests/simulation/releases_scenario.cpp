@@ -15,7 +15,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <functional>
 #include <string>
@@ -53,18 +52,25 @@ constexpr net::nanoseconds releases_phase = 5s;
     return node;
 }
 
+struct release_machine : test_node {
+    /// The release of the next process.
+    int release = 1;
+    /// The release of the present process, and whether the upgrade was finalized when that began.
+    int started = 0;
+    bool was_finalized = false;
+    /// True once the disk is known to have data. An empty directory accepts any release.
+    bool has_data = false;
+    /// The result of the last read, after the writes have ended.
+    release_facts facts;
+};
+
 class releases_run {
 public:
     releases_run(const net::sim::run_options& options, const net::sim::plan& plan)
         : random_(options.seed, "releases"), options_(draw_release_options(random_)),
-          world_(options.seed, plan, options.journal) {
-        for (std::size_t index = 0; index < machines_.size(); ++index) {
-            net::loop_options logged;
-            logged.log.sink = [this](const net::log_record& record) {
-                watch(record);
-            };
-            machines_[index].node = &world_.add_node(
-                [this, index](net::sim::node& on) { return run_process(&on, index); }, logged);
+          cluster_(options.seed, plan, options.journal) {
+        for (node_id id = 1; id <= 3; ++id) {
+            add_machine(id);
         }
     }
 
@@ -88,54 +94,58 @@ public:
     }
 
 private:
-    struct machine {
-        net::sim::node* node = nullptr;
-        int release = 1;
-        /// True once the disk is known to have data. An empty directory accepts any release.
-        bool has_data = false;
-        /// The result of the last read, after the writes have ended.
-        release_facts facts;
-    };
-
     // --- Processes.
 
-    net::task<> run_process(net::sim::node* on, std::size_t index) {
-        machine& own = machines_[index];
-        const int release = own.release;
-        const bool must_start = release == 2 || (release == 3 && is_finalized_);
-        const bool must_be_refused = release == 1 && is_finalized_;
-        replication::node_options options = options_;
-        options.id = node_id(index + 1);
-        options.field_shards = 2;
-        vary_packing(options);
-        try {
-            const auto program = release_program::start(release, on->here(), options, ledger_);
-            co_await net::with_scope(&releases_run::serve, this, &own, program.get(), release,
-                                     must_be_refused);
-        } catch (const std::system_error& e) {
-            if (e.code() == replication::errc::schema_mismatch ||
-                e.code() == replication::errc::unknown_type) {
-                if (must_start || (release == 1 && possible_finalizations_ == 0)) {
-                    ledger_.blame(
-                        fmt::format("node {} refuses release {}: {}", options.id, release, e.what()));
-                }
-                ++refusals_;
-                own.release = own.release == release ? 2 : own.release;
-            }
-            last_failure_ = e.what();
-            throw;
-        }
+    void add_machine(node_id id) {
+        net::loop_options logged;
+        logged.log.sink = [this](const net::log_record& record) {
+            watch(record);
+        };
+        release_machine& own = cluster_.add_machine(logged);
+        own.options = options_;
+        own.options.id = id;
+        own.options.field_shards = 2;
+        vary_packing(own.options);
+        own.declare = [this, &own](replication::agents::schema& kinds) {
+            own.started = own.release;
+            own.was_finalized = is_finalized_;
+            kinds = release_program::schema_of(own.release);
+        };
+        own.serve = [this, &own](replication::node& node) {
+            const auto& program = own.keep<std::unique_ptr<release_program>>(
+                release_program::start(own.started, node, ledger_));
+            return net::with_scope(&releases_run::serve, this, &own, program.get());
+        };
+        own.on_failure = [this, &own](const std::exception& e) {
+            judge_end(own, e);
+        };
     }
 
-    static net::task<> serve(net::scope& children, releases_run* all, machine* own, release_program* program,
-                             int release, bool must_be_refused) {
-        children.spawn(program->node().run());
-        co_await program->node().caught_up();
-        if (must_be_refused || (release == 3 && all->possible_finalizations_ == 0)) {
+    void judge_end(release_machine& own, const std::exception& e) {
+        const auto* const error = dynamic_cast<const std::system_error*>(&e);
+        if (error != nullptr && (error->code() == replication::errc::schema_mismatch ||
+                                 error->code() == replication::errc::unknown_type)) {
+            const int release = own.started;
+            if (release == 2 || (release == 3 ? own.was_finalized : possible_finalizations_ == 0)) {
+                ledger_.blame(
+                    fmt::format("node {} refuses release {}: {}", own.options.id, release, e.what()));
+            }
+            ++refusals_;
+            own.release = own.release == release ? 2 : own.release;
+        }
+        last_failure_ = e.what();
+    }
+
+    static net::task<> serve(net::scope& children, releases_run* all, release_machine* own,
+                             release_program* program) {
+        const int release = own->started;
+        children.spawn(own->get()->run());
+        co_await own->get()->caught_up();
+        if ((release == 1 && own->was_finalized) || (release == 3 && all->possible_finalizations_ == 0)) {
             all->ledger_.blame(fmt::format("release {} was not refused", release));
         }
         if (release == 2) {
-            children.spawn(all->finalize(program));
+            children.spawn(all->finalize(own->get()));
         }
         children.spawn(all->write(own, program));
         co_await all->write(own, program);
@@ -150,24 +160,24 @@ private:
         }
     }
 
-    net::task<> write(machine* own, release_program* program) {
+    net::task<> write(release_machine* own, release_program* program) {
         while (is_writing_) {
             co_await program->write(&random_);
             const std::chrono::milliseconds pause(random_.between(1, 200));
             co_await net::sleep_for(pause);
             if (!own->has_data) {
-                const replication::result<> saved = co_await program->node().until_durable();
+                const replication::result<> saved = co_await own->get()->until_durable();
                 own->has_data = own->has_data || saved.is_ok();
             }
         }
     }
 
-    net::task<> finalize(release_program* program) {
+    net::task<> finalize(replication::node* node) {
         while (!is_finalized_) {
             const std::chrono::milliseconds pause(random_.between(1, 2'500));
             co_await net::sleep_for(pause);
             ++possible_finalizations_;
-            const replication::result<> finalized = co_await program->node().admin().finalize_upgrade(2s);
+            const replication::result<> finalized = co_await node->admin().finalize_upgrade(2s);
             possible_finalizations_ -= finalized.outcome == replication::outcome::rejected ? 1 : 0;
             is_finalized_ = is_finalized_ || finalized.is_ok();
             last_failure_ = to_string(finalized);
@@ -177,25 +187,23 @@ private:
 
     // --- The operator.
 
-    void deploy(machine& on, int release) {
-        world_.note(fmt::format("node {} gets release {}", &on - machines_.data() + 1, release));
+    void deploy(release_machine& on, int release) {
+        world_.note(fmt::format("node {} gets release {}", on.options.id, release));
         rollbacks_ += release < on.release ? 1 : 0;
         on.release = release;
         const std::uint64_t ending = random_.below(3);
         if (ending == 0) {
-            world_.stop(*on.node);
+            world_.stop(on.machine());
             world_.run_for(100ms);
         }
-        ending == 1 ? world_.lose_power(*on.node) : world_.kill(*on.node);
-        world_.run_for(10ms);
+        cluster_.restart(on, ending == 1 ? net::sim::ending::lost_power : net::sim::ending::killed);
         on.facts.clear();
-        world_.start(*on.node);
     }
 
     void deploy_at_random() {
         for (const net::nanoseconds end = world_.elapsed() + releases_phase; world_.elapsed() < end;) {
             world_.run_for(std::chrono::milliseconds(random_.between(200, 1'200)));
-            machine& chosen = machines_[random_.below(machines_.size())];
+            release_machine& chosen = cluster_.any(random_);
             const int other = is_finalized_ ? 3 : 1;
             const bool is_mistake = chosen.has_data && random_.below(8) == 0;
             deploy(chosen, is_mistake ? 4 - other : chosen.release == 2 ? other : 2);
@@ -203,7 +211,7 @@ private:
     }
 
     void deploy_everywhere(int release) {
-        for (machine& each : machines_) {
+        for (release_machine& each : cluster_) {
             if (each.release != release) {
                 deploy(each, release);
             }
@@ -214,8 +222,8 @@ private:
 
     void watch(const net::log_record& record) {
         world_.note(record.message);
-        const bool are_mixed = std::ranges::count(machines_, machines_.front().release, &machine::release) <
-                               std::ssize(machines_);
+        const bool are_mixed = std::ranges::count(cluster_, cluster_[1].release, &release_machine::release) <
+                               std::ssize(cluster_);
         mixed_repairs_ += are_mixed && record.event == "repaired" ? 1 : 0;
         for (const std::string_view key :
              {"copies_contradict", "raft_state_differs", "raft_encodings_differ", "entry_dropped"}) {
@@ -226,7 +234,7 @@ private:
     }
 
     [[nodiscard]] std::string find_difference() const {
-        for (const machine& each : machines_) {
+        for (const release_machine& each : cluster_) {
             if (each.facts.empty()) {
                 return "a node cannot read: " + last_failure_;
             }
@@ -239,7 +247,7 @@ private:
                 if (ledger_.rejected.contains(fact)) {
                     return "a rejected write was made: " + fact;
                 }
-                if (!std::ranges::all_of(machines_, [&](const machine& other) {
+                if (!std::ranges::all_of(cluster_, [&](const release_machine& other) {
                         return other.facts.empty() || other.facts.contains(fact);
                     })) {
                     return "only some nodes find that " + fact;
@@ -251,18 +259,11 @@ private:
 
     /// Runs until `missing` returns an empty string. Its text becomes the violation if that takes too long.
     void await(const std::function<std::string()>& missing) {
-        const net::nanoseconds deadline = world_.elapsed() + 90s;
-        while (ledger_.violation.empty() && !missing().empty()) {
-            if (world_.elapsed() >= deadline) {
-                ledger_.blame(missing() + ", 90 s after the last fault");
-            }
-            world_.run_for(200ms);
-        }
+        ledger_.blame(cluster_.poll(200ms, 90s, [&] { return ledger_.violation.empty() ? missing() : ""; }));
     }
 
     net::sim::random_source random_;
     const replication::node_options options_;
-    std::array<machine, 3> machines_;
     release_ledger ledger_;
     /// The calls of finalize_upgrade() that were not rejected.
     int possible_finalizations_ = 0;
@@ -272,8 +273,8 @@ private:
     int refusals_ = 0;
     int mixed_repairs_ = 0;
     std::string last_failure_;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<release_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

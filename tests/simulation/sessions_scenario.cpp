@@ -59,13 +59,9 @@ public:
         // Sessions continue for a while, since some runs have no majority before the faults end.
         cluster_.world.run_for(2s);
         is_serving_ = false;
-        if (wrong_.empty()) {
-            wrong_ = replication::testing::check_sessions(history_);
-        }
-        if (wrong_.empty()) {
-            wrong_ = judge_recovery();
-        }
-        net::sim::outcome found = net::sim::conclude(cluster_.world, wrong_);
+        cluster_.blame(replication::testing::check_sessions(history_));
+        cluster_.blame(judge_recovery());
+        net::sim::outcome found = cluster_.conclude();
         found.about = about;
         found.operations = history_.size();
         return found;
@@ -95,7 +91,8 @@ private:
     };
 
     void add_machine(node_id id) {
-        test_node& own = cluster_.add(shape_.options_of(id, shape_.dials[id - 1]), net::sim::node::silent());
+        test_node& own = cluster_.add();
+        own.options = shape_.options_of(id, shape_.dials[id - 1]);
         for (node_id member = 1; member <= shape_.nodes; ++member) {
             own.options.members.push_back(member);
         }
@@ -119,8 +116,7 @@ private:
             }
         }
         // A clock was set back. Restart the process, as supervisors do.
-        all->cluster_.world.kill(*machine);
-        all->cluster_.world.after(1s, [all, machine] { all->cluster_.world.start(*machine); });
+        all->cluster_.restart_later(all->cluster_[machine->number()], 1s);
     }
 
     net::task<> serve_request(net::sim::node& machine, replication::node& self, session& client) {
@@ -190,10 +186,10 @@ private:
             co_await self.read_barrier(consistency_level::majority, patience);
         for (const majority_write& each : earlier) {
             const bool is_kept = each.is_durable || each.starts == starts_;
-            if (fresh && is_kept && !log_of(self, key)->contains(each.number) && wrong_.empty()) {
-                wrong_ = "a majority read at node " + std::to_string(self.self().node) + " lacks write " +
-                         std::to_string(each.number) + ", which a majority had acknowledged";
-                cluster_.world.note(wrong_);
+            if (fresh && is_kept && !log_of(self, key)->contains(each.number)) {
+                cluster_.blame("a majority read at node " + std::to_string(self.self().node) +
+                               " lacks write " + std::to_string(each.number) +
+                               ", which a majority had acknowledged");
             }
         }
     }
@@ -230,18 +226,14 @@ private:
         const auto has_recovered = [this](const test_node& self) {
             const causal_token token = self->token();
             return self->admin().acknowledged(self->mark(), consistency_level::all).is_ok() &&
-                   std::ranges::all_of(cluster_.nodes(),
+                   std::ranges::all_of(cluster_,
                                        [&](const test_node& other) { return other->has_reached(token); });
         };
-        while (!std::ranges::all_of(cluster_.nodes(), &test_node::is_running) ||
-               !std::ranges::all_of(cluster_.nodes(), has_recovered)) {
-            if (cluster_.world.calm_for() > recovery_max) {
-                return "a token is not reached or level::all is not met, " +
-                       std::to_string(recovery_max / 1s) + " s after the last fault";
-            }
-            cluster_.world.run_for(500ms);
-        }
-        return {};
+        return cluster_.poll(500ms, recovery_max - cluster_.world.calm_for(), [&] {
+            const bool is_done = std::ranges::all_of(cluster_, &test_node::is_running) &&
+                                 std::ranges::all_of(cluster_, has_recovered);
+            return is_done ? "" : "a token is not reached or level::all is not met";
+        });
     }
 
     cluster_shape shape_;
@@ -252,10 +244,8 @@ private:
     std::array<std::vector<majority_write>, keys> on_majority_;
     /// The number of processes that have started.
     std::uint64_t starts_ = 0;
-    std::string wrong_;
     bool is_serving_ = true;
-    // Destroyed first, since its tasks use the other members.
-    test_cluster cluster_;
+    scenario_cluster<> cluster_;
 };
 
 } // namespace

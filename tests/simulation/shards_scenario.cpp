@@ -20,7 +20,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <map>
 #include <set>
 #include <string>
@@ -84,8 +83,9 @@ public:
                                                 .factor = static_cast<std::uint32_t>(random_.between(1, 3))},
           losses_left_(random_.below(4)), has_short_logs_(random_.below(2) == 0 && list_ != list_kind::raft),
           has_zones_(random_.below(3) == 0), has_memory_limit_(random_.below(4) == 0),
-          ledger_(options.seed, layout_.factor), world_(options.make_world(draw_plan(options.seed))) {
-        while (machines_.size() < shards_founders) {
+          ledger_(options.seed, layout_.factor),
+          cluster_(options.seed, options.adjusted(draw_plan(options.seed)), options.journal) {
+        while (cluster_.size() < shards_founders) {
             add_machine();
         }
     }
@@ -108,9 +108,9 @@ public:
             black_out();
             converge();
         }
-        std::ranges::for_each(machines_, [this](const shard_machine& each) { count_events(each); });
+        std::ranges::for_each(cluster_, [this](const shard_machine& each) { count_events(each); });
         net::sim::outcome found = net::sim::conclude(world_, ledger_.failure());
-        found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", machines_.size(),
+        found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", cluster_.size(),
                                   list_ == list_kind::raft       ? "Raft-managed"
                                   : list_ == list_kind::gossiped ? "gossiped"
                                                                  : "configured",
@@ -149,7 +149,7 @@ private:
     // --- Processes.
 
     void add_machine() {
-        shard_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), shards_founders);
+        shard_machine& made = cluster_.add(node_id(cluster_.size() + 1), shards_founders);
         made.layout = layout_;
         made.types.add<replication::counter>();
         made.types.add<shards_ledger::element_set>();
@@ -166,7 +166,6 @@ private:
             ledger_.disconnect(made);
         };
         made.emptied_at = ledger_.now();
-        world_.add_node(made.program());
     }
 
     void configure(replication::node_options& options) {
@@ -212,12 +211,12 @@ private:
             return;
         }
         std::vector<node_id> members;
-        for (node_id id = 1; id <= std::max(machines_.size(), shards_founders); ++id) {
-            if (id > machines_.size() || machines_[id - 1].is_wanted()) {
+        for (node_id id = 1; id <= std::max(cluster_.size(), shards_founders); ++id) {
+            if (id > cluster_.size() || cluster_[id].is_wanted()) {
                 members.push_back(id);
             }
         }
-        for (shard_machine& each : machines_) {
+        for (shard_machine& each : cluster_) {
             each.options.members = members;
         }
     }
@@ -270,9 +269,9 @@ private:
             if (own.stage == machine_stage::leaving) {
                 co_await leave(own);
             }
-            for (std::size_t index = 0; own.stage == machine_stage::member && index < machines_.size();
+            for (std::size_t index = 0; own.stage == machine_stage::member && index < cluster_.size();
                  ++index) {
-                shard_machine& other = machines_[index];
+                shard_machine& other = cluster_.nodes()[index];
                 if (other.stage == machine_stage::away && other.is_to_be_removed) {
                     [[maybe_unused]] const auto removed =
                         co_await remove(own, other, replication::departure::for_now);
@@ -343,7 +342,7 @@ private:
     // --- Events.
 
     [[nodiscard]] std::size_t count(machine_stage stage) const {
-        return static_cast<std::size_t>(std::ranges::count(machines_, stage, &shard_machine::stage));
+        return static_cast<std::size_t>(std::ranges::count(cluster_, stage, &shard_machine::stage));
     }
 
     /// A Raft-managed list must exist first, since it can be founded only with all members. Without one, a founder must
@@ -355,10 +354,10 @@ private:
 
     void pass(net::nanoseconds time) {
         world_.run_for(time);
-        has_opened_ = has_opened_ || std::ranges::all_of(machines_, [](const shard_machine& each) {
+        has_opened_ = has_opened_ || std::ranges::all_of(cluster_, [](const shard_machine& each) {
                           return each.is_running() && !each->is_loading();
                       });
-        for (const shard_machine& each : machines_) {
+        for (const shard_machine& each : cluster_) {
             if (each.is_running() && each.is_wanted()) {
                 ledger_.judge_copies(each.placed->space, each.emptied_at);
             }
@@ -366,14 +365,14 @@ private:
     }
 
     void disturb() {
-        shard_machine& chosen = machines_[random_.below(machines_.size())];
+        shard_machine& chosen = cluster_.any(random_);
         const bool is_member = chosen.stage == machine_stage::member;
         const bool can_go = is_member && count(machine_stage::member) > 2 && has_opened_;
         const std::size_t gone = count(machine_stage::away) + count(machine_stage::lost);
         const std::uint64_t event = random_.below(16);
         if (chosen.stage == machine_stage::left) {
             chosen.stage = machine_stage::member;
-        } else if (event < 5 && machines_.size() < size_) {
+        } else if (event < 5 && cluster_.size() < size_) {
             add_machine();
         } else if (event < 6 && can_go && list_ == list_kind::raft && chosen.options.id != 1) {
             chosen.stage = machine_stage::leaving;
@@ -389,7 +388,7 @@ private:
             --losses_left_;
             replace_disk(chosen);
         } else if (event == 14) {
-            std::ranges::for_each(machines_, [](shard_machine& each) { each.must_restore = true; });
+            std::ranges::for_each(cluster_, [](shard_machine& each) { each.must_restore = true; });
         } else if (is_member) {
             random_.below(2) == 0 ? world_.stop(chosen.machine()) : world_.lose_power(chosen.machine());
             world_.run_for(100ms);
@@ -404,7 +403,7 @@ private:
     }
 
     [[nodiscard]] bool is_moving() const {
-        return std::ranges::any_of(machines_, [](const shard_machine& each) {
+        return std::ranges::any_of(cluster_, [](const shard_machine& each) {
             return each.is_running() && !each->is_loading() && each.placed->space.status().leaving > 0;
         });
     }
@@ -446,16 +445,14 @@ private:
     }
 
     void black_out() {
-        for (const shard_machine& each : machines_) {
-            world_.lose_power(each.machine());
-        }
+        cluster_.black_out();
         world_.run_for(50ms);
         attend();
     }
 
     /// Does an operator's work: starts the nodes that are down, and restarts some that need it.
     void attend() {
-        for (shard_machine& each : machines_) {
+        for (shard_machine& each : cluster_) {
             if ((each.stage == machine_stage::away || each.stage == machine_stage::banned) &&
                 each.returns_at <= world_.elapsed()) {
                 bring_back(each);
@@ -483,7 +480,7 @@ private:
     void demand_progress() {
         pass(3s);
         std::vector<shard_machine*> present;
-        for (shard_machine& each : machines_) {
+        for (shard_machine& each : cluster_) {
             if (each.stage == machine_stage::member && each.is_running() && !each->is_loading() &&
                 !needs_restart(each)) {
                 present.push_back(&each);
@@ -497,7 +494,7 @@ private:
             const auto shard = static_cast<std::uint32_t>(random_.below(layout_.shards));
             if (has_open_majority(present, shard)) {
                 present[random_.below(present.size())]->demands.push_back(shard);
-                ++tallies_[present.size() < machines_.size() ? "demands_during_outages" : "demands"];
+                ++tallies_[present.size() < cluster_.size() ? "demands_during_outages" : "demands"];
             }
         }
         const auto is_served = [](const shard_machine* each) {
@@ -510,8 +507,8 @@ private:
 
     /// In a gossiped list, only the nodes that others dial count, and each node dials the older ones.
     [[nodiscard]] bool is_majority(const std::vector<shard_machine*>& present) const {
-        for (std::size_t size = list_ == list_kind::gossiped ? shards_founders : machines_.size();
-             size <= machines_.size(); ++size) {
+        for (std::size_t size = list_ == list_kind::gossiped ? shards_founders : cluster_.size();
+             size <= cluster_.size(); ++size) {
             const auto counts = [size](const shard_machine* each) {
                 return each->options.id <= size;
             };
@@ -540,17 +537,12 @@ private:
 
     /// Waits until all work is done, and judges the copies.
     void converge() {
-        const net::nanoseconds deadline = world_.elapsed() + shards_healing_max;
-        std::string wrong = "not judged yet";
-        while (!wrong.empty() && world_.elapsed() < deadline && ledger_.failure().empty()) {
+        ledger_.fail(cluster_.repeat(shards_healing_max, [this] {
             attend();
             pass(250ms);
-            if (const std::string before = std::exchange(wrong, find_unfinished()); wrong != before) {
-                world_.note(wrong.empty() ? "all shards have settled" : wrong);
-            }
-        }
-        ledger_.fail(wrong);
-        for (const shard_machine& each : machines_) {
+            return ledger_.failure().empty() ? find_unfinished() : "";
+        }));
+        for (const shard_machine& each : cluster_) {
             if (ledger_.failure().empty() && each.is_wanted()) {
                 ledger_.judge_end(each.placed->space);
             }
@@ -560,7 +552,7 @@ private:
 
     [[nodiscard]] std::string find_unfinished() const {
         std::vector<replication::keyspace*> members;
-        for (const shard_machine& each : machines_) {
+        for (const shard_machine& each : cluster_) {
             if (each.stage == machine_stage::left) {
                 continue;
             }
@@ -605,9 +597,8 @@ private:
     shards_ledger ledger_;
     std::uint64_t durable_requests_ = 0;
     std::map<std::string, std::uint64_t> tallies_;
-    std::deque<shard_machine> machines_;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<shard_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

@@ -3,7 +3,6 @@
 //
 // A model (strategies_models.hpp) judges a read after each write. In the end, all nodes must read the same values, with
 // all confirmed writes in them.
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
@@ -43,7 +42,7 @@ public:
         for (std::uint64_t rounds = random_.between(3, 6); rounds > 0; --rounds) {
             play_round();
         }
-        heal();
+        cluster_.heal();
         converge();
         std::string failure;
         for (const auto& [field, reason] : violations_) {
@@ -83,7 +82,8 @@ private:
 
     void add_machine(std::size_t index) {
         namespace agents = replication::agents;
-        test_node& own = cluster_.add(options_of(index), net::sim::node::silent());
+        test_node& own = cluster_.add();
+        own.options = options_of(index);
         own.declare = [this](agents::schema& kinds) {
             const agents::policy tier = is_persistent_ ? agents::policy::persistent : agents::policy::crdt;
             kinds = strategy_schema(is_on_all_nodes_ ? tier.on_all_nodes() : tier);
@@ -127,8 +127,6 @@ private:
 
     // --- Events.
 
-    [[nodiscard]] net::sim::node& machine(std::size_t index) const { return cluster_[index + 1].machine(); }
-
     void play_round() {
         constexpr std::array<net::nanoseconds, 5> pauses{0ms, 100us, 1ms, 10ms, 100ms};
         pause_max_ = pauses[random_.below(pauses.size())];
@@ -146,43 +144,27 @@ private:
     void disturb() {
         const std::uint64_t choice = random_.below(4);
         if (choice == 0) {
-            restart(machine(random_.below(nodes_)));
+            // Only a persistent field promises to survive a power failure.
+            cluster_.restart_at_once(cluster_.any(random_), is_persistent_ ? net::sim::ending::lost_power
+                                                                           : net::sim::ending::stopped);
         } else if (choice == 1) {
-            heal();
+            cluster_.heal();
         } else {
             split();
         }
     }
 
-    /// Only a persistent field promises to survive a power failure.
-    void restart(net::sim::node& victim) {
-        if (is_persistent_) {
-            cluster_.world.lose_power(victim);
-        } else {
-            cluster_.world.stop(victim);
-        }
-        (void)cluster_.world.run_until([&] { return !victim.is_up(); }, 60s);
-        cluster_.world.start(victim);
-    }
-
     /// Divides the nodes into up to three sides.
     void split() {
-        heal();
+        cluster_.heal();
         std::vector<std::uint64_t> sides;
         for (std::size_t one = 0; one < nodes_; ++one) {
             sides.push_back(random_.below(3));
             for (std::size_t other = 0; other < one; ++other) {
                 if (sides[one] != sides[other]) {
-                    cluster_.world.cut(machine(one), machine(other));
-                    cuts_.emplace_back(one, other);
+                    cluster_.cut_link(one + 1, other + 1);
                 }
             }
-        }
-    }
-
-    void heal() {
-        for (const auto& [one, other] : std::exchange(cuts_, {})) {
-            cluster_.world.heal(machine(one), machine(other));
         }
     }
 
@@ -222,15 +204,13 @@ private:
     /// The number of writes that each writer may have begun, and has begun, of each field.
     std::uint64_t steps_allowed_ = 0;
     std::map<std::pair<const strategy_model*, std::size_t>, std::uint64_t> steps_;
-    std::vector<std::pair<std::size_t, std::size_t>> cuts_;
     bool is_final_ = false;
     bool is_settled_ = false;
     std::map<const strategy_model*, std::array<std::string, strategy_writers_max>> shown_;
     /// By field.
     std::map<std::string, std::uint64_t> confirmed_;
     std::map<std::string, std::string> violations_;
-    // Destroyed first, since its tasks use the other members.
-    test_cluster cluster_;
+    scenario_cluster<> cluster_;
 };
 
 } // namespace

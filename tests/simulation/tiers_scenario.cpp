@@ -18,7 +18,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
 #include <functional>
 #include <string>
 #include <system_error>
@@ -111,8 +110,9 @@ struct tiers_shape {
 class tiers_run {
 public:
     tiers_run(const net::sim::run_options& options, tiers_shape shape, const net::sim::plan& plan)
-        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"), witness_(world_),
-          clients_(witness_, shape_.are_clocks_close), world_(options.seed, plan, options.journal) {
+        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"),
+          witness_(world()), clients_(witness_, shape_.are_clocks_close),
+          cluster_(options.seed, plan, options.journal) {
         for (node_id id = 1; id <= shape_.nodes; ++id) {
             add_machine(id);
         }
@@ -143,14 +143,22 @@ private:
     static constexpr std::size_t voters = 3;
 
     struct host : test_node {
+        explicit host(tiers_run& scenario) : all(scenario) {}
+
+        net::task<> run(net::sim::node& on) override { return all.judge_end(test_node::run(on)); }
+
+        tiers_run& all;
         /// A node that has lost its disk continues in a new directory.
         std::size_t disks_lost = 0;
     };
 
+    /// For members that are constructed before `world_` is bound.
+    [[nodiscard]] net::sim::world& world() noexcept { return cluster_.world; }
+
     // --- Processes.
 
     void add_machine(node_id id) {
-        host& own = machines_.emplace_back();
+        host& own = cluster_.add(*this);
         own.options = shape_.node;
         own.options.id = id;
         own.options.directory = "/disk0";
@@ -161,8 +169,6 @@ private:
         own.serve = [this, &own](replication::node&) {
             return net::with_scope(&tiers_run::serve, this, std::ref(own));
         };
-        world_.add_node(
-            [this, program = own.program()](net::sim::node& machine) { return judge_end(program(machine)); });
     }
 
     net::task<> judge_end(net::task<> process) {
@@ -182,7 +188,7 @@ private:
     static net::task<> serve(net::scope& children, tiers_run* all, host& own) {
         children.spawn(own->run());
         children.spawn(all->clients_.run(&own.machine(), own.get()));
-        if (&own == &all->machines_.front() && !all->is_bootstrapped_) {
+        if (&own == &all->cluster_[1] && !all->is_bootstrapped_) {
             co_await net::yield();
             co_await own->admin().bootstrap(recovery_max);
             all->is_bootstrapped_ = true;
@@ -191,8 +197,7 @@ private:
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.
-        all->world_.kill(own.machine());
-        all->world_.after(1s, [all, &own] { all->world_.start(own.machine()); });
+        all->cluster_.restart_later(own, 1s);
         co_await children.join();
     }
 
@@ -204,15 +209,15 @@ private:
             world_.run_for(std::chrono::milliseconds(random_.between(100, 1'000)));
             if (loses_disk && random_.below(4) == 0 && has_all_voters()) {
                 loses_disk = false;
-                const std::size_t index = random_.below(machines_.size());
-                world_.lose_power(machines_[index].machine());
+                const std::size_t index = random_.below(cluster_.size());
+                world_.lose_power(cluster_.nodes()[index].machine());
                 if (shape_.has_damaging_disk) {
                     damage_disk(index);
                 } else {
                     lose_disk(index);
                 }
                 world_.run_for(10ms);
-                world_.start(machines_[index].machine());
+                world_.start(cluster_.nodes()[index].machine());
             }
         }
         if (shape_.ends_in_blackout) {
@@ -231,28 +236,23 @@ private:
         }
         std::vector<std::size_t> victims{ledger.last_done().node - 1};
         if (shape_.disks_destroyed > 1) {
-            victims.push_back((victims.front() + random_.between(1, machines_.size() - 1)) %
-                              machines_.size());
+            victims.push_back((victims.front() + random_.between(1, cluster_.size() - 1)) % cluster_.size());
         }
         black_out(victims);
         converge();
     }
 
     void black_out(const std::vector<std::size_t>& lost_disks) {
-        for (const host& each : machines_) {
-            world_.lose_power(each.machine());
-        }
+        cluster_.black_out();
         for (const std::size_t index : lost_disks) {
             lose_disk(index);
         }
         world_.run_for(100ms);
-        for (const host& each : machines_) {
-            world_.start(each.machine());
-        }
+        cluster_.start_machines();
     }
 
     void lose_disk(std::size_t index) {
-        host& own = machines_[index];
+        host& own = cluster_.nodes()[index];
         own.options.directory = "/disk" + std::to_string(++own.disks_lost);
         witness_.lose_disk(node_id(index + 1));
     }
@@ -260,7 +260,7 @@ private:
     void damage_disk(std::size_t index) {
         net::sim::disk_plan damaging = disk_;
         damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
-        world_.change_disk(machines_[index].machine(), damaging);
+        world_.change_disk(cluster_.nodes()[index].machine(), damaging);
         witness_.distrust_disk(node_id(index + 1));
     }
 
@@ -268,7 +268,7 @@ private:
 
     /// True if the Raft group survives the loss of any one disk.
     [[nodiscard]] bool has_all_voters() const {
-        return std::ranges::all_of(machines_, [](const host& each) {
+        return std::ranges::all_of(cluster_, [](const host& each) {
             if (!each.is_running()) {
                 return false;
             }
@@ -285,30 +285,26 @@ private:
 
     void converge() {
         clients_.stop_writing();
-        await([this] { return clients_.divergence(machines_.size()); });
+        await([this] { return clients_.divergence(cluster_.size()); });
     }
 
     /// Runs until `missing` returns an empty string. Its text becomes the violation if that takes too long.
     void await(const std::function<std::string()>& missing) {
-        const net::nanoseconds deadline = world_.elapsed() + recovery_max;
-        while (witness_.violation().empty() && !missing().empty()) {
-            if (world_.elapsed() >= deadline) {
-                witness_.blame(missing() + ", " + std::to_string(recovery_max / 1s) +
-                               " s after the last fault");
-            }
-            world_.run_for(100ms);
+        const std::string wrong =
+            cluster_.poll(100ms, recovery_max, [&] { return witness_.violation().empty() ? missing() : ""; });
+        if (!wrong.empty()) {
+            witness_.blame(wrong);
         }
     }
 
     const tiers_shape shape_;
     const net::sim::disk_plan disk_;
     net::sim::random_source random_;
-    std::deque<host> machines_;
     tiers_witness witness_;
     tiers_clients clients_;
     bool is_bootstrapped_ = false;
-    // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    scenario_cluster<host> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

@@ -26,19 +26,6 @@ namespace {
     }
 }
 
-[[nodiscard]] bool has_settled(const test_node& each) {
-    if (!each.is_running()) {
-        return !each.machine().is_up();
-    }
-    const cluster_lag lag = each->admin().lag();
-    const auto is_current = [](const member_lag& member) {
-        return member.reached == member_route::unreachable || member.is_up_to_date();
-    };
-    return !each->is_loading() && !lag.is_incomplete && lag.missing_batches == 0 &&
-           std::ranges::all_of(lag.members, is_current) &&
-           std::ranges::all_of(each->status().keyspaces, &keyspace_status::is_settled);
-}
-
 } // namespace
 
 net::task<> ensure_directory(std::string path) {
@@ -50,6 +37,12 @@ net::task<> ensure_directory(std::string path) {
         }
     }
     co_await net::sync_directory("/");
+}
+
+void fail_wait(net::nanoseconds at_most, std::source_location caller) {
+    throw std::runtime_error(std::string(caller.file_name()) + ":" + std::to_string(caller.line()) +
+                             ": expected the wait to end within " +
+                             std::to_string(at_most / std::chrono::milliseconds(1)) + " ms");
 }
 
 // --- A node.
@@ -87,6 +80,19 @@ bool test_node::is_linked(node_id peer) const {
     return is_running() && std::ranges::any_of(running_->status().links, [peer](const link_status& each) {
                return each.peer.node == peer;
            });
+}
+
+bool test_node::has_settled() const {
+    if (!is_running()) {
+        return !machine().is_up();
+    }
+    const cluster_lag lag = running_->admin().lag();
+    const auto is_current = [](const member_lag& member) {
+        return member.reached == member_route::unreachable || member.is_up_to_date();
+    };
+    return !running_->is_loading() && !lag.is_incomplete && lag.missing_batches == 0 &&
+           std::ranges::all_of(lag.members, is_current) &&
+           std::ranges::all_of(running_->status().keyspaces, &keyspace_status::is_settled);
 }
 
 void test_node::post(std::function<void()> action) const {
@@ -140,9 +146,6 @@ net::task<> test_node::run_node(net::loop& here) {
 
 // --- The cluster.
 
-test_cluster::test_cluster(std::uint64_t seed, const net::sim::plan& plan, net::sim::journal_sink journal)
-    : world(seed, plan, std::move(journal)) {}
-
 node_options test_cluster::options(node_id id, std::vector<std::string> peers) {
     node_options made{.id = id, .cluster = "lab", .secret = "a secret of some length"};
     made.listen = net::endpoint::any_v4(7000);
@@ -157,34 +160,33 @@ std::string test_cluster::address_of(std::size_t number) {
 std::vector<std::string> test_cluster::addresses(std::size_t count) {
     std::vector<std::string> all;
     while (all.size() < count) {
-        all.push_back("10.0.0." + std::to_string(all.size() + 1) + ":7000");
+        all.push_back(address_of(all.size() + 1));
     }
     return all;
 }
 
 test_node& test_cluster::add(node_options options, const std::optional<net::loop_options>& loop) {
-    test_node& added = nodes_.emplace_back();
+    net::loop_options logged;
+    logged.log.sink = [this, number = nodes().size() + 1](const net::log_record& each) {
+        test_node& own = at(number);
+        own.said.emplace_back(each.message);
+        own.events.push_back(to_json_line(each));
+        own.warnings += each.level >= net::log_level::warning ? 1 : 0;
+    };
+    test_node& added = add_machine(loop.value_or(logged));
     added.options = std::move(options);
     added.types.add<crdt::grow_counter>("counter");
     added.types.add<crdt::or_set<std::string>>("set");
     added.types.add<crdt::pn_counter>("note", 1, durability::memory);
-    net::loop_options logged;
-    logged.log.sink = [&added](const net::log_record& each) {
-        added.said.emplace_back(each.message);
-        added.events.push_back(to_json_line(each));
-        added.warnings += each.level >= net::log_level::warning ? 1 : 0;
-    };
-    added.machine_ = &world.add_node([&added](net::sim::node& machine) { return added.run(machine); },
-                                     loop.value_or(logged));
     return added;
 }
 
 test_node& test_cluster::add() {
-    return add(options(node_id(nodes_.size() + 1), addresses(nodes_.size())));
+    return add(options(node_id(nodes().size() + 1), addresses(nodes().size())));
 }
 
 test_node& test_cluster::add_dialling(const std::vector<std::size_t>& numbers) {
-    test_node& added = add(options(node_id(nodes_.size() + 1)));
+    test_node& added = add(options(node_id(nodes().size() + 1)));
     for (const std::size_t number : numbers) {
         added.options.peers.push_back(address_of(number));
     }
@@ -195,76 +197,11 @@ std::deque<test_node>& test_cluster::add_mesh(std::size_t count) {
     for (node_id id = 1; id <= count; ++id) {
         add(options(id, addresses(count)));
     }
-    return nodes_;
-}
-
-void test_cluster::restart(const test_node& which, net::sim::ending ending, net::nanoseconds pause) {
-    net::sim::node& machine = which.machine();
-    if (ending == net::sim::ending::stopped) {
-        world.stop(machine);
-        await([&machine] { return !machine.is_up(); });
-    } else if (ending == net::sim::ending::lost_power) {
-        world.lose_power(machine);
-    } else {
-        world.kill(machine);
-    }
-    world.run_for(pause);
-    world.start(machine);
-}
-
-void test_cluster::restart_at_once(const test_node& which, net::sim::ending ending) {
-    if (ending == net::sim::ending::lost_power) {
-        world.lose_power(which.machine());
-    } else {
-        world.kill(which.machine());
-    }
-    world.start(which.machine());
-}
-
-void test_cluster::partition(const std::vector<std::size_t>& side) {
-    for (const std::size_t inside : side) {
-        for (std::size_t outside = 1; outside <= nodes_.size(); ++outside) {
-            if (std::ranges::find(side, outside) == side.end()) {
-                cuts_.emplace_back(&(*this)[inside].machine(), &(*this)[outside].machine());
-                world.cut(*cuts_.back().first, *cuts_.back().second);
-            }
-        }
-    }
-}
-
-void test_cluster::heal() {
-    for (const auto& [one, other] : std::exchange(cuts_, {})) {
-        world.heal(*one, *other);
-    }
-}
-
-void test_cluster::await(const std::function<bool()>& is_done, net::nanoseconds at_most,
-                         std::source_location caller) {
-    if (!world.run_until(is_done, at_most)) {
-        throw std::runtime_error(std::string(caller.file_name()) + ":" + std::to_string(caller.line()) +
-                                 ": expected the wait to end within " +
-                                 std::to_string(at_most / std::chrono::milliseconds(1)) + " ms");
-    }
+    return nodes();
 }
 
 result<> test_cluster::forget(const test_node& on, node_id gone, departure kind, removal_mode mode) {
     return await(on, on->admin().remove_member(gone, kind, member_service::default_timeout, mode));
-}
-
-void test_cluster::settle(std::source_location caller) {
-    // A status is too expensive to take after each event.
-    const net::nanoseconds deadline = world.elapsed() + patience;
-    do {
-        world.run_for(std::chrono::milliseconds(100));
-    } while (world.elapsed() < deadline && !std::ranges::all_of(nodes_, has_settled));
-    await([this] { return std::ranges::all_of(nodes_, has_settled); }, net::nanoseconds(0), caller);
-}
-
-void test_cluster::shut_down() {
-    for (const test_node& each : nodes_) {
-        world.kill(each.machine());
-    }
-    await([this] { return std::ranges::none_of(nodes_, &test_node::is_running); });
 }
 
 } // namespace phoenix::replication::testing

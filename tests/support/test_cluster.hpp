@@ -10,8 +10,8 @@
 //   cluster.heal();
 //   cluster.restart(one);
 //
-// Time passes only in await(), forget(), settle() and restart(), and in the functions of `world`, which has the other
-// faults. A wait that takes too long throws std::runtime_error.
+// Time passes only in the functions that wait or restart, and in those of `world`, which has the other faults.
+// A wait that takes too long throws std::runtime_error.
 #pragma once
 
 #include <phoenix/crdt/grow_counter.hpp>
@@ -22,6 +22,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <deque>
@@ -38,8 +39,6 @@
 
 namespace phoenix::replication::testing {
 
-class test_cluster;
-
 /// Creates a directory at the root of a simulated disk, unless it exists, and syncs its name.
 [[nodiscard]] net::task<> ensure_directory(std::string path);
 
@@ -54,13 +53,19 @@ template <class T, class Pointer>
     into->emplace(std::move(value));
 }
 
-/// A machine, and the node of its present process.
+/// Throws the std::runtime_error of a wait that has taken too long.
+[[noreturn]] void fail_wait(net::nanoseconds at_most, std::source_location caller);
+
+/// A machine, and the node of its present process. A test that has state for each machine derives from it.
 class test_node {
 public:
+    virtual ~test_node() = default;
+
     // --- The next process. The functions are optional, and are called in this order.
 
     node_options options;
-    /// At first, grow_counter as "counter", or_set<std::string> as "set", and pn_counter as "note", which is not saved.
+    /// In a test_cluster, at first grow_counter as "counter", or_set<std::string> as "set", and pn_counter as "note",
+    /// which is not saved.
     type_registry types;
     /// Prepares the disk. By default, the directories that `options` names are created.
     std::function<net::task<>()> prepare = {};
@@ -78,8 +83,7 @@ public:
     /// Sets `on_start`, so that it adds a service. The service must outlive the node.
     void start_with(service& added);
 
-    /// Returns the program of a machine that runs this node, for world::add_node(). A test can so keep nodes of a
-    /// derived class, without a test_cluster. Such a node starts without types, and must outlive the world.
+    /// Returns the program of a machine that runs this node. The node must outlive the world.
     [[nodiscard]] net::sim::program program();
 
     // --- The log of all processes, from the level `info` on.
@@ -115,6 +119,10 @@ public:
     [[nodiscard]] std::size_t links() const;
     [[nodiscard]] bool is_linked(node_id peer) const;
 
+    /// True if the machine is down, or if its node has loaded, has the changes of all members that it can reach, and
+    /// holds exactly its shards.
+    [[nodiscard]] bool has_settled() const;
+
     /// Calls `action` in the loop of the process. Does nothing unless the node runs, both now and then.
     void post(std::function<void()> action) const;
 
@@ -126,10 +134,11 @@ public:
         return *made;
     }
 
-private:
-    friend class test_cluster;
+protected:
+    /// Returns the task of a process. Called when the machine starts, which is first within cluster_of::add_machine().
+    [[nodiscard]] virtual net::task<> run(net::sim::node& machine);
 
-    [[nodiscard]] net::task<> run(net::sim::node& machine);
+private:
     [[nodiscard]] net::task<> run_node(net::loop& here);
 
     net::sim::node* machine_ = nullptr;
@@ -137,72 +146,115 @@ private:
     std::vector<std::shared_ptr<void>> kept_;
 };
 
-/// A fixture may derive from this class. If the functions of its nodes use its own members, its destructor must call
-/// shut_down(). Otherwise, make the cluster the last member.
-class test_cluster {
+/// A simulated world, and its nodes of the class `Node`, which is test_node or derives from it.
+template <class Node>
+class cluster_of {
     // Declared before `world`, whose processes use their nodes until they have ended.
-    std::deque<test_node> nodes_;
+    std::deque<Node> nodes_;
 
 public:
     static constexpr net::nanoseconds patience = std::chrono::minutes(1);
 
-    explicit test_cluster(std::uint64_t seed = 1, const net::sim::plan& plan = {},
-                          net::sim::journal_sink journal = {});
+    explicit cluster_of(std::uint64_t seed = 1, const net::sim::plan& plan = {},
+                        net::sim::journal_sink journal = {})
+        : world(seed, plan, std::move(journal)) {}
 
-    /// Returns the options of a node that listens on port 7000, and keeps its data in memory.
-    [[nodiscard]] static node_options options(node_id id, std::vector<std::string> peers = {});
-
-    /// Returns the address of the machine with this number: 10.0.0.2:7000 for 2.
-    [[nodiscard]] static std::string address_of(std::size_t number);
-
-    /// Returns the addresses of the first `count` machines: 10.0.0.1:7000, 10.0.0.2:7000 and so on.
-    [[nodiscard]] static std::vector<std::string> addresses(std::size_t count);
-
-    /// Adds a machine. Its process starts when time passes, so its settings can still be changed. With `loop`, the
-    /// machine logs as that says, and not to test_node::said.
-    test_node& add(node_options options, const std::optional<net::loop_options>& loop = {});
-
-    /// Adds a node with the next id, which dials all earlier ones.
-    test_node& add();
-
-    /// Adds a node with the next id, which dials the machines with these numbers.
-    test_node& add_dialling(const std::vector<std::size_t>& numbers);
-
-    /// Adds nodes with the ids 1 to `count`, which all dial each other, to an empty cluster. Returns nodes().
-    std::deque<test_node>& add_mesh(std::size_t count);
+    /// Adds a machine, and constructs its Node from `arguments`. Its process starts when time passes, so its settings
+    /// can still be changed.
+    template <class... Arguments>
+    Node& add_machine(const net::loop_options& loop, Arguments&&... arguments) {
+        Node& added = nodes_.emplace_back(std::forward<Arguments>(arguments)...);
+        world.add_node(added.program(), loop);
+        return added;
+    }
 
     /// Returns the machine with this number, which counts from 1.
-    [[nodiscard]] test_node& operator[](std::size_t number) { return nodes_.at(number - 1); }
+    [[nodiscard]] Node& operator[](std::size_t number) { return nodes_.at(number - 1); }
 
-    [[nodiscard]] const test_node& operator[](std::size_t number) const { return nodes_.at(number - 1); }
+    [[nodiscard]] const Node& operator[](std::size_t number) const { return nodes_.at(number - 1); }
 
     /// Like operator[], for use in fixtures.
-    [[nodiscard]] test_node& at(std::size_t number) { return (*this)[number]; }
+    [[nodiscard]] Node& at(std::size_t number) { return (*this)[number]; }
 
-    [[nodiscard]] const test_node& at(std::size_t number) const { return (*this)[number]; }
+    [[nodiscard]] const Node& at(std::size_t number) const { return (*this)[number]; }
 
     [[nodiscard]] net::sim::node& machine(std::size_t number) const { return at(number).machine(); }
 
-    [[nodiscard]] std::deque<test_node>& nodes() noexcept { return nodes_; }
+    [[nodiscard]] std::deque<Node>& nodes() noexcept { return nodes_; }
 
-    [[nodiscard]] const std::deque<test_node>& nodes() const noexcept { return nodes_; }
+    [[nodiscard]] const std::deque<Node>& nodes() const noexcept { return nodes_; }
 
     /// Ends a process, and starts the next one after `pause`. That one runs when further time passes.
     void restart(const test_node& which, net::sim::ending ending = net::sim::ending::killed,
-                 net::nanoseconds pause = std::chrono::milliseconds(10));
+                 net::nanoseconds pause = std::chrono::milliseconds(10)) {
+        end_process(which.machine(), ending);
+        world.run_for(pause);
+        world.start(which.machine());
+    }
 
-    /// Kills a process or cuts its power, and starts the next one. No time passes.
-    void restart_at_once(const test_node& which, net::sim::ending ending = net::sim::ending::killed);
+    /// Like restart(), without a pause. No time passes, unless the process needs it to stop.
+    void restart_at_once(const test_node& which, net::sim::ending ending = net::sim::ending::killed) {
+        end_process(which.machine(), ending);
+        world.start(which.machine());
+    }
+
+    /// Cuts the power of all machines. No time passes.
+    void black_out() {
+        for (const test_node& each : nodes_) {
+            world.lose_power(each.machine());
+        }
+    }
+
+    /// Starts all machines that are down.
+    void start_machines() {
+        for (const test_node& each : nodes_) {
+            world.start(each.machine());
+        }
+    }
+
+    /// Cuts the link between the machines with these numbers, until heal().
+    void cut_link(std::size_t one, std::size_t other) {
+        cuts_.emplace_back(&machine(one), &machine(other));
+        world.cut(machine(one), machine(other));
+    }
 
     /// Cuts the machines with these numbers off from all others, until heal().
-    void partition(const std::vector<std::size_t>& side);
+    void partition(const std::vector<std::size_t>& side) {
+        for (const std::size_t inside : side) {
+            for (std::size_t outside = 1; outside <= nodes_.size(); ++outside) {
+                if (std::ranges::find(side, outside) == side.end()) {
+                    cut_link(inside, outside);
+                }
+            }
+        }
+    }
 
-    /// Ends all partitions.
-    void heal();
+    void heal() {
+        for (const auto& [one, other] : std::exchange(cuts_, {})) {
+            world.heal(*one, *other);
+        }
+    }
 
     /// Lets time pass until `is_done` returns true.
     void await(const std::function<bool()>& is_done, net::nanoseconds at_most = patience,
-               std::source_location caller = std::source_location::current());
+               std::source_location caller = std::source_location::current()) {
+        if (!world.run_until(is_done, at_most)) {
+            fail_wait(at_most, caller);
+        }
+    }
+
+    /// Like await(), but asks only after each `step`: for conditions that are too expensive to check after each event.
+    void await_in_steps(net::nanoseconds step, const std::function<bool()>& is_done,
+                        net::nanoseconds at_most = patience,
+                        std::source_location caller = std::source_location::current()) {
+        for (const net::nanoseconds deadline = world.elapsed() + at_most; world.elapsed() < deadline;) {
+            world.run_for(step);
+            if (is_done()) {
+                return;
+            }
+        }
+        fail_wait(at_most, caller);
+    }
 
     /// Runs a task on a machine, and returns its result or throws its exception.
     template <class T>
@@ -248,16 +300,20 @@ public:
         on.machine().here().spawn(keep_result(std::move(work), into));
     }
 
-    /// Runs node_admin::remove_member() on a node, and returns its result.
-    result<> forget(const test_node& on, node_id gone, departure kind = departure::for_now,
-                    removal_mode mode = removal_mode::checked);
-
-    /// Lets time pass until each process has loaded, has the changes of all members that it can reach, and holds
-    /// exactly its shards.
-    void settle(std::source_location caller = std::source_location::current());
+    /// Lets time pass until test_node::has_settled() is true for all nodes.
+    void settle(std::source_location caller = std::source_location::current()) {
+        await_in_steps(
+            std::chrono::milliseconds(100),
+            [this] { return std::ranges::all_of(nodes_, &Node::has_settled); }, patience, caller);
+    }
 
     /// Kills all processes.
-    void shut_down();
+    void shut_down() {
+        for (const test_node& each : nodes_) {
+            world.kill(each.machine());
+        }
+        await([this] { return std::ranges::none_of(nodes_, &Node::is_running); });
+    }
 
     net::sim::world world;
     net::nanoseconds task_patience = patience;
@@ -285,7 +341,52 @@ private:
         end->has_ended = true;
     }
 
+    void end_process(net::sim::node& on, net::sim::ending ending) {
+        if (ending == net::sim::ending::stopped) {
+            world.stop(on);
+            await([&on] { return !on.is_up(); });
+        } else if (ending == net::sim::ending::lost_power) {
+            world.lose_power(on);
+        } else {
+            world.kill(on);
+        }
+    }
+
     std::vector<std::pair<const net::sim::node*, const net::sim::node*>> cuts_;
+};
+
+/// A cluster whose nodes have common options and types, and keep their logs.
+///
+/// A fixture may derive from this class. If the functions of its nodes use its own members, its destructor must call
+/// shut_down(). Otherwise, make the cluster the last member.
+class test_cluster : public cluster_of<test_node> {
+public:
+    using cluster_of::cluster_of;
+
+    /// Returns the options of a node that listens on port 7000, and keeps its data in memory.
+    [[nodiscard]] static node_options options(node_id id, std::vector<std::string> peers = {});
+
+    /// Returns the address of the machine with this number: 10.0.0.2:7000 for 2.
+    [[nodiscard]] static std::string address_of(std::size_t number);
+
+    /// Returns the addresses of the first `count` machines: 10.0.0.1:7000, 10.0.0.2:7000 and so on.
+    [[nodiscard]] static std::vector<std::string> addresses(std::size_t count);
+
+    /// Like add_machine(). With `loop`, the machine logs as that says, and not to test_node::said.
+    test_node& add(node_options options, const std::optional<net::loop_options>& loop = {});
+
+    /// Adds a node with the next id, which dials all earlier ones.
+    test_node& add();
+
+    /// Adds a node with the next id, which dials the machines with these numbers.
+    test_node& add_dialling(const std::vector<std::size_t>& numbers);
+
+    /// Adds nodes with the ids 1 to `count`, which all dial each other, to an empty cluster. Returns nodes().
+    std::deque<test_node>& add_mesh(std::size_t count);
+
+    /// Runs node_admin::remove_member() on a node, and returns its result.
+    result<> forget(const test_node& on, node_id gone, departure kind = departure::for_now,
+                    removal_mode mode = removal_mode::checked);
 };
 
 } // namespace phoenix::replication::testing

@@ -139,17 +139,13 @@ struct worker_lab : state_lab<worker> {
     [[nodiscard]] agent<worker>& on(node_id id) { return (*this)[id]; }
 
     void lose_all_power() {
-        for (node_id id = 1; id <= 3; ++id) {
-            world.lose_power(machine(id));
-        }
+        black_out();
         world.run_for(10ms);
     }
 
     void restart_all() {
         lose_all_power();
-        for (node_id id = 1; id <= 3; ++id) {
-            world.start(machine(id));
-        }
+        start_machines();
     }
 
     /// Returns true if the work takes no time.

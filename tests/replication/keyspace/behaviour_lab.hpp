@@ -318,10 +318,7 @@ public:
         const auto is_done = [&](node_id id) {
             return !at(id).is_running() || holds(id);
         };
-        for (int steps = 0; steps == 0 || !std::ranges::all_of(ids(), is_done); ++steps) {
-            BOOST_TEST_REQUIRE(steps < 300);
-            pause();
-        }
+        await_in_steps(200ms, [&] { return std::ranges::all_of(ids(), is_done); });
     }
 
     void settle_state() {

@@ -286,13 +286,9 @@ BOOST_AUTO_TEST_CASE(writes_removals_deadlines_and_tokens_survive_a_loss_of_powe
         const std::uint64_t deadline = lab.deadline(lab.key).value();
         causal_token token;
         BOOST_TEST(lab.add(lab.user, lab.key, "tea", consistency_level::majority.durable(), &token).is_ok());
-        for (const node_id id : lab.ids()) {
-            lab.world.lose_power(lab.machine(id));
-        }
+        lab.black_out();
         lab.pause();
-        for (const node_id id : lab.ids()) {
-            lab.world.start(lab.machine(id));
-        }
+        lab.start_machines();
         lab.settle_state();
         BOOST_TEST(lab.read(lab.user, lab.key, consistency_level::local, &token) == " rum tea");
         BOOST_TEST(lab.deadline(lab.key).value_or(0) == deadline);

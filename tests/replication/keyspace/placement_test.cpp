@@ -87,10 +87,7 @@ public:
     [[nodiscard]] placed_program& operator[](node_id id) const { return *latest_.at(id); }
 
     void settle_shards() {
-        for (int steps = 0; steps == 0 || !is_settled(); ++steps) {
-            BOOST_TEST_REQUIRE(steps < 300);
-            world.run_for(100ms);
-        }
+        await_in_steps(100ms, [this] { return is_settled(); }, 30s);
     }
 
     result<acknowledgements> increment(node_id id, const std::string& key,

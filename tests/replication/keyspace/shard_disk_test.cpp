@@ -65,15 +65,8 @@ public:
 
     [[nodiscard]] durability_status disk(node_id id) const { return at(id)->status().durability.value(); }
 
-    void wait_until(const std::function<bool()>& is_done) {
-        for (int steps = 0; steps == 0 || !is_done(); ++steps) {
-            BOOST_TEST_REQUIRE(steps < 300);
-            world.run_for(200ms);
-        }
-    }
-
     void settle_shards() {
-        wait_until([this] {
+        await_in_steps(200ms, [this] {
             return std::ranges::all_of(latest_, [this](const auto& each) {
                 return !at(each.first).is_running() || each.second->space.status().is_settled();
             });
@@ -81,9 +74,7 @@ public:
     }
 
     void lose_power() {
-        for (const test_node& each : nodes()) {
-            world.lose_power(each.machine());
-        }
+        black_out();
         world.run_for(1s);
     }
 
@@ -322,7 +313,8 @@ BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a
 
     // The shards return without their data.
     lab.world.kill(lab.machine(2));
-    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::with_loss, removal_mode::forced).is_ok(); });
+    lab.await_in_steps(
+        200ms, [&] { return lab.forget(lab[1], 2, departure::with_loss, removal_mode::forced).is_ok(); });
     lab.settle_shards();
     lab.world.run_for(2s);
     lab.lose_power();
@@ -396,7 +388,7 @@ BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journa
     const batch_vector before = unstable::raw(lab.space(2)).serving_copy(0)->delta().joined();
     lab.lose_power();
     lab.start(2);
-    lab.wait_until([&] { return unstable::raw(lab.space(2)).serving_copy(0) != nullptr; });
+    lab.await_in_steps(200ms, [&] { return unstable::raw(lab.space(2)).serving_copy(0) != nullptr; });
     BOOST_TEST(lab.held(2) == 52U);
     BOOST_TEST(before.leq(unstable::raw(lab.space(2)).serving_copy(0)->delta().joined()));
 }
@@ -420,7 +412,7 @@ BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {
     lab.world.run_for(2s);
     lab.lose_power();
     lab.start(2);
-    lab.wait_until([&] { return lab.space(2).status().holding > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.space(2).status().holding > 0; });
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_that_it_had) {
@@ -441,7 +433,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_
     BOOST_TEST(lab.held(2) == kept);
     lab.start(1);
     lab.start(3);
-    lab.wait_until([&] { return !lab.disk(2).is_damaged; });
+    lab.await_in_steps(200ms, [&] { return !lab.disk(2).is_damaged; });
     lab.lose_power();
     lab.start(2);
     BOOST_TEST(lab.held(2) == kept);
@@ -457,9 +449,10 @@ BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_witho
     lab.assign(2, "kept", "rum");
     lab.churn(2);
     lab.world.kill(lab.machine(2));
-    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
+    lab.await_in_steps(
+        200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
-    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(2));
     lab.start(2);
     lab.settle_shards();
@@ -480,16 +473,16 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
     }
     for (const node_id id : {2, 3}) {
         lab.world.kill(lab.machine(id));
-        lab.wait_until(
-            [&] { return lab.forget(lab[1], id, departure::for_now, removal_mode::forced).is_ok(); });
+        lab.await_in_steps(
+            200ms, [&] { return lab.forget(lab[1], id, departure::for_now, removal_mode::forced).is_ok(); });
     }
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
-    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(1));
     lab.start(2);
     lab.start(3);
     lab.settle_shards();
-    lab.wait_until([&] { return lab.held(1) > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.held(1) > 0; });
     BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
     BOOST_TEST(lab.held(1) == 1U);
 }
@@ -509,13 +502,14 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.lose_power();
     lab.world.change_disk(lab.machine(1), {});
     lab.start(1);
-    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
+    lab.await_in_steps(
+        200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
     lab.settle_shards();
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
-    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     BOOST_TEST(lab.held(1) == 0U);
     lab.start(2);
-    lab.wait_until([&] { return lab.held(1) > 0; });
+    lab.await_in_steps(200ms, [&] { return lab.held(1) > 0; });
     BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
 }
 
@@ -550,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_boun
     write_until(120);
     BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas == 0U);
     lab.start(3);
-    lab.wait_until([&] { return lab.held(3) == 120; });
+    lab.await_in_steps(200ms, [&] { return lab.held(3) == 120; });
 }
 
 BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
@@ -562,7 +556,7 @@ BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
         lab.write(12, 500);
     }
     BOOST_TEST(lab[2].has_event("journal_full"));
-    lab.wait_until([&] { return lab.write(12); });
+    lab.await_in_steps(200ms, [&] { return lab.write(12); });
     lab.lose_power();
     lab.start(2);
     BOOST_TEST(lab.held(2) == 12U);
@@ -576,7 +570,7 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_confirms_nothing_until_snapshots_have_closed_
     BOOST_TEST(!lab.write(2));
     BOOST_TEST(!lab.disk(1).accepts_changes);
     lab.world.change_disk(lab.machine(1), {});
-    lab.wait_until([&] { return lab.disk(1).accepts_changes; });
+    lab.await_in_steps(200ms, [&] { return lab.disk(1).accepts_changes; });
     lab.restart_all();
     BOOST_TEST(lab.held(1) == 12U);
 }
@@ -592,7 +586,7 @@ BOOST_AUTO_TEST_CASE(peers_replace_damaged_snapshots) {
     lab.restart_all();
     BOOST_TEST(lab[2].has_said(files[0] + " is missing or cannot be read"));
     BOOST_TEST(lab[2].has_said(files[1] + " cannot be read"));
-    lab.wait_until([&] { return !lab.disk(2).is_damaged; });
+    lab.await_in_steps(200ms, [&] { return !lab.disk(2).is_damaged; });
     lab.lose_power();
     lab.start(2);
     BOOST_TEST(lab.held(2) == 12U);

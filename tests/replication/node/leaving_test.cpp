@@ -201,9 +201,7 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
                           "node 2 has not confirmed that the data is on its disk"));
 
     BOOST_TEST(here.await(leaving, list_of(leaving).leave()).is_ok());
-    for (const test_node& each : here.nodes()) {
-        here.world.lose_power(each.machine());
-    }
+    here.black_out();
     here.world.run_for(10ms);
     here.world.start(staying.machine());
     here.world.run_for(1s);
@@ -281,9 +279,7 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     BOOST_TEST(here.await(here[6], list_of(here[6]).leave()).is_ok());
     here.world.run_for(2s);
     BOOST_TEST(other.value().is_ok());
-    for (const test_node& each : here.nodes()) {
-        here.world.lose_power(each.machine());
-    }
+    here.black_out();
     here.restart(newcomer);
     here.world.run_for(1s);
     BOOST_TEST(holds(newcomer, "last"));

@@ -259,9 +259,7 @@ BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_grou
     }
     use_directory(here[2], "/second");
     use_directory(here[3], "/second");
-    for (const test_node& each : here.nodes()) {
-        here.world.start(each.machine());
-    }
+    here.start_machines();
     here.world.run_for(2s);
 
     BOOST_TEST(is_outcome(here.await(here[1], list_of(here[1]).bootstrap()), ok, ""));
