@@ -5,6 +5,7 @@ import os
 import resource
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 
@@ -59,6 +60,16 @@ class Programs:
         """Returns the last line that a program printed."""
         output, _ = self.wait(process, command)
         return json.loads(output.splitlines()[-1])
+
+    def round_trip(self, seconds):
+        """Returns the line of a ping-pong of 64 bytes between blocking sockets on two CPUs. It has `p50_us` and `p99_us`."""
+        with tempfile.TemporaryDirectory() as scratch:
+            command = [str(self.folder / "rival_blocking"), "pingpong", "--seconds", str(seconds), "--port-file", f"{scratch}/port"]
+            with self.start([*command, "--role", "server", "--cpu", str(self.cpus[-1])]) as server:
+                try:
+                    return self.finish(self.start([*command, "--role", "client", "--cpu", str(self.cpus[0])]), command)
+                finally:
+                    server.kill()
 
 
 def measure_lines(programs, name, rounds, measured, options=lambda number: ()):

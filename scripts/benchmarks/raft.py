@@ -124,18 +124,12 @@ def sync_rate(programs, writers, seconds):
     return statistics.mean(programs.finish(process, command)["value"] for process, command in zip(started, commands))
 
 
-def round_trip(programs, seconds):
-    """Returns the median round trip of a blocking socket between two threads, in microseconds."""
-    command = [str(programs.folder / "rival_blocking"), "pingpong", "--seconds", str(seconds)]
-    return programs.finish(programs.start(command), command)["p50_us"]
-
-
 def run_round(number, programs, etcd, peers, client_counts, seconds):
     """Returns the results of one round by name."""
     found = {"core": programs.lines(PROGRAM, "--only", "core", "--seconds", str(seconds))[0]["value"],
              "memory": embedded(programs, "memory", CLIENTS[-1], seconds)["rate"],
              "sync": sync_rate(programs, 1, seconds),
-             "floor": 1e6 / sync_rate(programs, 3, seconds) + round_trip(programs, seconds)}
+             "floor": 1e6 / sync_rate(programs, 3, seconds) + programs.round_trip(seconds)["p50_us"]}
     contestants = {"embedded": lambda clients: embedded(programs, "disk", clients, seconds),
                    "etcd": lambda clients: run_etcd(etcd, clients, seconds),
                    "peer": lambda clients: peers.run(clients, seconds)}

@@ -25,19 +25,20 @@ def linked_to(server, mbit):
     return [*user, "unshare", "--net", "sh", "-ec", script, "sh"]
 
 
-def run_workload(folder, *options, server_options=(), mbit=None):
+def run_workload(folder, *options, server_options=(), mbit=None, is_pinned=True):
     """Returns the document that the client prints. `mbit` limits the link's speed, which needs root or user namespaces."""
     cpus = sorted(os.sched_getaffinity(0))[:2]
+    on_cpu = pinned if is_pinned else lambda _, command: list(map(str, command))
     port = free_ports(1)[0]
     while not claim(port + 1): # for the server's node
         port = free_ports(1)[0]
     program = [str(folder / LOADER), "-p", str(port)]
     isolated = ["unshare", "--net", *([] if IS_ROOT else ["--map-root-user"])] if mbit else []
-    with Programs.start(pinned(cpus[0], [*isolated, *program, "-s", "-B", "0.0.0.0" if mbit else HOST, *server_options])) as server:
+    with Programs.start(on_cpu(cpus[0], [*isolated, *program, "-s", "-B", "0.0.0.0" if mbit else HOST, *server_options])) as server:
         try:
             if not server.stdout.readline():
                 raise ProgramFailed(f"phoenix-bench -s did not start: {server.stderr.read().strip()}")
             client = [*linked_to(server, mbit), *program, "-c", SERVER] if mbit else [*program, "-c", HOST]
-            return json.loads(output_of(pinned(cpus[-1], [*client, "--json", *options])))
+            return json.loads(output_of(on_cpu(cpus[-1], [*client, "--json", *options])))
         finally:
             server.kill()

@@ -17,11 +17,10 @@ bench_programs = [
     'crdt/sequence.cpp', 'crdt/digest.cpp'], [phoenix_crdt_dep], []],
   ['phoenix_bench_repair', ['phoenix_bench_repair.cpp', 'range_reconciliation.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_scrapes', ['phoenix_bench_scrapes.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_latency', ['phoenix_bench_latency.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_threads', ['phoenix_bench_threads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_tiers', ['phoenix_bench_tiers.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_agents_node', ['agents_node.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
+  ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_mesh_growth', ['mesh_growth.cpp', '../support/test_cluster.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
   ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', '../support/test_cluster.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
 ]

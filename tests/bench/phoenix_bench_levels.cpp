@@ -1,5 +1,5 @@
-// Measures how long a write takes at each consistency level, and how long a majority read takes, and compares these
-// times with the round trip of a raw socket. Prints a line of JSON for each result.
+// Measures how long a write takes at each consistency level, and how long a majority read takes. Prints a line of
+// JSON for each result.
 //
 //   phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]
 //
@@ -14,9 +14,10 @@
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
-#include "round_trip.hpp"
+#include "program_options.hpp"
 #include "scratch_folder.hpp"
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
@@ -36,9 +37,17 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 using replication::acknowledgements;
 using replication::consistency_level;
+using steady = std::chrono::steady_clock;
 
 constexpr std::uint64_t nodes = 3;
 constexpr net::nanoseconds patience = 20s;
+
+struct settings {
+    unsigned cpu = 0;
+    unsigned far_cpu = 0;
+    double seconds = 1;
+    std::string only;
+};
 
 struct scene {
     std::string_view name;
@@ -92,7 +101,11 @@ net::task<> operate(replication::node* node, const scene* what) {
     }
 }
 
-net::task<bench::percentiles> time_operations(side* near, const scene* what, double seconds) {
+[[nodiscard]] double microseconds_since(steady::time_point begun) {
+    return std::chrono::duration<double, std::micro>(steady::now() - begun).count();
+}
+
+net::task<std::vector<double>> time_operations(side* near, const scene* what, double seconds) {
     near->loop.spawn(near->node.run());
     const scene all_are_open{"waiting for the other nodes", consistency_level::all, true};
     co_await operate(&near->node, &all_are_open);
@@ -103,20 +116,19 @@ net::task<bench::percentiles> time_operations(side* near, const scene* what, dou
     // The first operation creates the object, and is not timed.
     co_await operate(&near->node, what);
     std::vector<double> times_us;
-    const bench::steady::time_point first = bench::steady::now();
+    const steady::time_point first = steady::now();
     do {
-        const bench::steady::time_point begun = bench::steady::now();
+        const steady::time_point begun = steady::now();
         co_await operate(&near->node, what);
-        times_us.push_back(bench::microseconds_since(begun));
+        times_us.push_back(microseconds_since(begun));
         // A local write does not wait, so the node needs a turn to send it.
         co_await net::next_turn();
-    } while (bench::microseconds_since(first) < seconds * 1e6);
+    } while (microseconds_since(first) < seconds * 1e6);
     near->loop.stop();
-    co_return bench::percentiles(std::move(times_us));
+    co_return times_us;
 }
 
-void measure(const scene& what, const bench::latency_options& options) {
-    const bench::percentiles raw = bench::raw_round_trip(options, 0ns, 5000);
+void measure(const scene& what, const settings& options) {
     const bench::scratch_folder folder(what.wanted.is_durable(), nodes);
     replication::node_options next;
     next.cluster = "bench";
@@ -137,24 +149,37 @@ void measure(const scene& what, const bench::latency_options& options) {
     }
     next.directory = folder.of(next.id);
     side near(options.cpu, next);
-    const bench::percentiles found = near.loop.run(time_operations(&near, &what, options.seconds));
+    std::vector<double> times_us = near.loop.run(time_operations(&near, &what, options.seconds));
+    std::ranges::sort(times_us);
     const crdt::bench::report to{std::string(what.name)};
-    to.line("p50", "us", found.p50_us, "raw round trip", raw.p50_us);
-    to.line("p99", "us", found.p99_us, "raw round trip", raw.p99_us);
+    to.line("p50", "us", times_us[times_us.size() / 2]);
+    to.line("p99", "us", times_us[times_us.size() * 99 / 100]);
 }
 
 } // namespace
 
 int main(int count, char** words) try {
-    const auto options = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!options) {
+    settings options;
+    const auto take = [&](std::string_view name, const std::string& value) {
+        if (name == "--cpu" || name == "--far-cpu") {
+            (name == "--cpu" ? options.cpu : options.far_cpu) = static_cast<unsigned>(std::stoul(value));
+        } else if (name == "--seconds") {
+            options.seconds = std::stod(value);
+        } else if (name == "--only") {
+            options.only = value;
+        } else {
+            return false;
+        }
+        return true;
+    };
+    if (!bench::for_each_option(std::span(words, static_cast<std::size_t>(count)), take)) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");
         return 2;
     }
     for (const scene& each : scenes) {
-        if (each.name.find(options->only) != std::string_view::npos) {
-            measure(each, *options);
+        if (each.name.find(options.only) != std::string_view::npos) {
+            measure(each, options);
         }
     }
     return 0;

@@ -1,4 +1,5 @@
-// Measures Raft groups of three nodes. Prints a line of JSON for each result.
+// Measures Raft groups of three nodes. The workload `raft` of phoenix-bench has only two nodes and no state, so it
+// cannot be compared with etcd. Prints a line of JSON for each result.
 //
 //   phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] [--far-cpu N]
 //
