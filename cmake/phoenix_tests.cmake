@@ -1,7 +1,13 @@
+set(asan_options detect_stack_use_after_return=1:strict_string_checks=1)
+if(PHOENIX_QUICK_SANITIZERS)
+  # Recording 30 callers of each allocation takes a tenth of a test's time. The same errors are found with fewer.
+  string(APPEND asan_options :malloc_context_size=8)
+endif()
+
 # Environment of all tests: the root of the tree, and options and suppressions of the sanitizers.
 set(PHOENIX_TEST_ENVIRONMENT
   "PHOENIX_SOURCE=${PROJECT_SOURCE_DIR}"
-  "ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1"
+  "ASAN_OPTIONS=${asan_options}"
   "UBSAN_OPTIONS=print_stacktrace=1"
   "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp:second_deadlock_stack=1:die_after_fork=0")
 
@@ -46,6 +52,8 @@ function(phoenix_boost_tests name)
   phoenix_link_libraries_first(${target})
   target_compile_options(${target} PRIVATE
     "$<$<AND:$<CONFIG:Release,RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:-g0;$<IF:$<BOOL:${tests_OPTIMIZED}>,-Og,-O0>>")
+  # Without this, a twentieth of the functions that g++ emits at -O0 are copies of std::move and std::forward.
+  target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-ffold-simple-inlines>)
   # A unity build has so few batches that it is faster without a precompiled header.
   if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/pch/precompiled.hpp" AND NOT CMAKE_UNITY_BUILD)
     target_precompile_headers(${target} PRIVATE pch/precompiled.hpp)

@@ -81,4 +81,8 @@ if(PHOENIX_BENCHMARKS AND EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/bench/CMakeLists.t
 endif()
 if(PHOENIX_FUZZERS)
   add_subdirectory(fuzz)
+  # No fuzz target runs these, and the instrumentation slows both the compiler and the other tests.
+  foreach(library IN ITEMS net_sim admin agents causal client presence threads)
+    target_compile_options(phoenix_${library} PRIVATE -fno-sanitize=fuzzer-no-link)
+  endforeach()
 endif()
