@@ -40,7 +40,8 @@ def instructions_per_request(program):
         for index, port in enumerate(ports):
             peer = cluster.add(index + 1, port, [ports[1 - index]], "asio", options=("--repair-interval", 0))
             peer.command[:0] = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={cluster.folder}/counts-{index}",
-                                "--toggle-collect=*::garbage_collector::tick(*)", "--collect-atstart=yes"]
+                                "--toggle-collect=*::garbage_collector::tick(*)",
+                                "--toggle-collect=*::tombstone_collector::copy_objects(*", "--collect-atstart=yes"]
         processes = [str(peer.process.pid) for peer in cluster.start()]
         with cluster.peers[0].client() as client:
             for dump, (name, warming, rounds, requests, make) in enumerate(loads(), 1):

@@ -31,11 +31,11 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
               options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
-      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max, options.objects_share,
-           [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
+      gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,
            [this] {
-               return loop_.backend().now();
-           }}),
+               return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot());
+           }},
+          options.gc),
       tracing_(write_tracing::create(options.make_tracing,
                                      {loop_, objects_, delta_, options.tracing, options.name.empty()})),
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
@@ -94,6 +94,7 @@ std::vector<protocol*> shard::protocols() {
 void shard::start(net::scope& children) {
     children.spawn(close_full_batches());
     children.spawn(subscribers_.run());
+    gc_.start(children);
 }
 
 void shard::changed_locally(const stored_object& object) noexcept {
@@ -364,6 +365,7 @@ void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
     tracing_->stop();
+    gc_.close();
     if (disk_) {
         disk_->close();
     }
@@ -453,7 +455,7 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
     if (disk_) {
         disk_->update_owner();
     }
-    gc_.reset();
+    gc_.restart();
 }
 
 void shard::publish_capabilities() {

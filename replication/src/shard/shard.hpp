@@ -309,13 +309,13 @@ private:
     life_cycle life_;
     /// Empty without context::log.
     std::optional<persistence> disk_;
-    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
+    change_signal ticked_;
+    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks, ticked_};
     garbage_collector gc_;
     const std::unique_ptr<write_tracing> tracing_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     update_log updates_;
-    change_signal ticked_;
     net::event batch_filled_;
     net::event unthrottled_;
     /// Set when the shard has finished loading, or when it begins to stop while still loading.

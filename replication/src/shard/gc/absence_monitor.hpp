@@ -1,6 +1,5 @@
 // Bounds the memory that absent members can pin.
 //
-//   absence_monitor absences(context, census);
 //   absences.recheck();                             // the links or the members have changed
 //   const net::monotonic_time due = absences.serve(now, out);
 //
@@ -26,8 +25,9 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "shard/gc/gc_context.hpp"
+#include "cluster/member_exchange.hpp"
 #include "shard/gc/memory_census.hpp"
+#include "shard/progress/barriers.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -41,8 +41,11 @@ namespace phoenix::replication {
 
 class absence_monitor {
 public:
-    absence_monitor(gc_context& context, memory_census& census) noexcept
-        : context_(context), census_(census) {}
+    /// The arguments must outlive the monitor.
+    absence_monitor(object_store& objects, ack_exchange& acks, member_exchange& exchange, barriers& rounds,
+                    memory_census& census, const gc_options& options) noexcept
+        : objects_(objects), acks_(acks), exchange_(exchange), members_(exchange.list()), barriers_(rounds),
+          census_(census), options_(options) {}
 
     /// Holds expiry back while this node dials more nodes than it has ever heard of, within the bound on pinned data.
     /// Call it after reading the disk: such a node may have joined meanwhile, and be the only one that has a renewal.
@@ -115,10 +118,15 @@ private:
     [[nodiscard]] bool has_heard_of_all_removals(std::uint64_t request) const;
     void catch_up();
     /// Excludes the absent members that this copy may go on without. Returns true if the others may follow soon.
-    [[nodiscard]] bool follow_cluster(bool is_needed);
+    [[nodiscard]] bool follow_cluster(net::monotonic_time now, bool is_needed);
 
-    gc_context& context_;
+    object_store& objects_;
+    ack_exchange& acks_;
+    member_exchange& exchange_;
+    const member_list& members_;
+    barriers& barriers_;
     memory_census& census_;
+    const gc_options& options_;
     /// Null unless this is the monitor of a placed shard.
     absence_monitor* cluster_ = nullptr;
     std::vector<node_id> without_data_;

@@ -1,114 +1,126 @@
 #include "shard/gc/counter_pruner.hpp"
 
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+
 #include <algorithm>
-#include <utility>
 
 namespace phoenix::replication {
 
 namespace {
 
-/// Limit on the work done in one turn of the event loop.
-constexpr std::size_t folds_per_turn = 512;
+constexpr std::size_t steps_per_fold = 4;
 /// The number of objects whose folds share one barrier.
 constexpr std::size_t folds_per_barrier = 8192;
 
 } // namespace
 
-net::monotonic_time counter_pruner::serve(net::monotonic_time now) {
-    // Data can still arrive after the loading phase, so start over after a later transfer. But do not start over if a
-    // fold was prepared. An incarnation has only one share to fold into, so it must not fold an object twice.
-    if (step_ == step::done && !has_asked_ && context_.delta.counters().transfers_joined != transfers_) {
-        reset();
+net::task<> counter_pruner::run() {
+    // Data can still arrive after the loading phase, so look again after each transfer, until a fold was prepared.
+    for (;;) {
+        if (progress_.incarnation != objects_.self() || !progress_.has_prepared_any) {
+            progress_ = progress();
+            progress_.incarnation = objects_.self();
+        }
+        co_await procedure_.until(may_fold_);
+        const std::uint64_t transfers = delta_.counters().transfers_joined;
+        if (is_needed()) {
+            co_await fold_all();
+        }
+        progress_.is_done = true;
+        if (progress_.has_prepared_any) {
+            co_return;
+        }
+        const auto has_joined_transfer = [this, transfers] {
+            return delta_.counters().transfers_joined != transfers;
+        };
+        co_await procedure_.until(has_joined_transfer);
     }
-    // A transfer that is under way may bring counts that other members lack.
-    if (step_ == step::done || absent_ != 0 || !can_fold() || !context_.delta.is_covered()) {
-        return net::no_deadline;
-    }
-    if (step_ == step::waiting) {
-        transfers_ = context_.delta.counters().transfers_joined;
-        step_ = is_needed() ? step::preparing : step::done;
-    } else if (step_ == step::preparing) {
-        prepare_some();
-    } else if (!context_.barrier.has_passed(request_)) {
-        return net::no_deadline;
-    } else if (context_.delta.acks().members().arrivals() != arrivals_) {
-        ask();
-    } else {
-        complete_some();
-    }
-    return now;
 }
 
-bool counter_pruner::can_fold() const {
-    const object_store& objects = context_.objects;
-    return std::ranges::all_of(objects.types().all(), [&](const auto& type) {
+net::task<> counter_pruner::fold_all() {
+    const scope_exit at_end([this] { request_ = 0; });
+    co_await prepare_folds();
+    while (!progress_.prepared.empty()) {
+        const std::uint64_t arrivals = members_.arrivals();
+        // After this, all members agree on the counts in the former shares. Every later reset of a counter covers the
+        // prepared share, and this node has all earlier resets.
+        co_await barriers_.pass(request_);
+        co_await procedure_.until(may_fold_);
+        co_await complete_folds(arrivals);
+        co_await prepare_folds();
+    }
+}
+
+bool counter_pruner::may_fold() const {
+    // This is false while the disk is full, for example, or while the type is being upgraded.
+    const auto accepts_folds = [this](const auto& type) {
         return !type->is_foldable() ||
-               (objects.can_change(*type, {}) && objects.is_current_everywhere(*type));
-    });
+               (objects_.can_change(*type, {}) && objects_.is_current_everywhere(*type));
+    };
+    // An absent node could return with a reset that does not cover the folded shares. A transfer that is under way may
+    // bring counts that other members lack.
+    return absent_ == 0 && delta_.is_covered() && std::ranges::all_of(objects_.types().all(), accepts_folds);
 }
 
 bool counter_pruner::is_needed() const {
-    const crdt::replica_id& self = context_.objects.self();
+    const crdt::replica_id& self = objects_.self();
     const auto is_former = [&](const auto& each) {
         return each.replica.node == self.node && each.replica < self;
     };
-    return std::ranges::any_of(context_.objects.types().all(), &object_type::is_foldable) &&
-           std::ranges::any_of(context_.delta.joined(), is_former);
+    return std::ranges::any_of(objects_.types().all(), &object_type::is_foldable) &&
+           std::ranges::any_of(delta_.joined(), is_former);
 }
 
-void counter_pruner::prepare_some() {
-    const net::monotonic_time end = context_.clock() + context_.turn_max;
-    for (std::size_t left = folds_per_turn; left > 0 && context_.clock() < end; --left, ++index_) {
-        index_ = context_.objects.table().find_present(index_);
-        if (index_ == no_index || prepared_.size() >= folds_per_barrier) {
-            step_ = prepared_.empty() ? step::done : step::completing;
-            if (!prepared_.empty()) {
-                ask();
-            }
-            return;
+net::task<> counter_pruner::prepare_folds() {
+    while (progress_.prepared.size() < folds_per_barrier) {
+        progress_.next = objects_.table().find_present(progress_.next);
+        if (progress_.next == no_index) {
+            break;
         }
-        if (context_.objects.fold(index_, fold_step::prepare)) {
-            prepared_.push_back(index_);
+        if (objects_.fold(progress_.next, fold_step::prepare)) {
+            progress_.has_prepared_any = true;
+            progress_.prepared.push_back(progress_.next);
+        }
+        ++progress_.next;
+        if (procedure_.spend(steps_per_fold)) {
+            co_await procedure_.yield(may_fold_);
         }
     }
 }
 
-void counter_pruner::ask() {
-    has_asked_ = true;
-    request_ = context_.barrier.ask();
-    arrivals_ = context_.delta.acks().members().arrivals();
-}
-
-void counter_pruner::complete_some() {
-    const net::monotonic_time end = context_.clock() + context_.turn_max;
-    for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && context_.clock() < end;
-         --left, prepared_.pop_back()) {
+net::task<> counter_pruner::complete_folds(std::uint64_t arrivals) {
+    std::vector<std::size_t>& prepared = progress_.prepared;
+    // The large objects in which a further fold was prepared. They need the next barrier.
+    std::vector<std::size_t> continued;
+    // A node that has arrived since the request may have missed the barrier, so the remaining folds need another one.
+    for (; !prepared.empty() && members_.arrivals() == arrivals; prepared.pop_back()) {
+        PHOENIX_ASSERT(barriers_.has_passed(request_), "all members have the prepared fold", request_);
+        PHOENIX_ASSERT(may_fold(), "no unknown count or reset can arrive", absent_);
         // The object may have been forgotten. If another object has taken its index, fold() finds nothing prepared.
-        const std::size_t index = prepared_.back();
-        if (context_.objects.table().find_at(index) == nullptr ||
-            !context_.objects.fold(index, fold_step::complete)) {
-            continue;
+        const std::size_t index = prepared.back();
+        if (objects_.table().find_at(index) != nullptr && objects_.fold(index, fold_step::complete)) {
+            if (objects_.fold(index, fold_step::prepare)) {
+                continued.push_back(index);
+            } else {
+                ++folded_;
+            }
         }
-        if (context_.objects.fold(index, fold_step::prepare)) {
-            continued_.push_back(index);
-        } else {
-            ++folded_;
+        if (procedure_.spend(steps_per_fold)) {
+            co_await procedure_.yield(may_fold_);
         }
     }
-    if (prepared_.empty()) {
-        prepared_ = std::exchange(continued_, {});
-        context_.barrier.announce_fold();
-        step_ = step::preparing;
+    if (prepared.empty()) {
+        barriers_.announce_fold();
     }
+    prepared.insert(prepared.end(), continued.begin(), continued.end());
 }
 
 void counter_pruner::describe(gc_status& status) const {
     status.folded_objects = folded_;
-    if (step_ != step::done && absent_ != 0 && is_needed()) {
-        status.fold_blocked_by = absent_;
-    } else if (step_ == step::completing) {
-        status.fold_blocked_by = context_.barrier.find_blocker(request_);
-    }
+    const bool is_done = progress_.is_done && progress_.incarnation == objects_.self();
+    status.fold_blocked_by =
+        !is_done && absent_ != 0 && is_needed() ? absent_ : barriers_.find_blocker(request_);
 }
 
 } // namespace phoenix::replication

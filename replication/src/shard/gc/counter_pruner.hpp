@@ -1,19 +1,15 @@
 // Folds counters: merges the shares of this node's former incarnations into one share (crdt/gc.hpp). This
 // happens once in each incarnation. A large map of counters takes several rounds.
 //
-// The node prepares the folds of several thousand objects, and then waits for a barrier (shard/progress/barriers.hpp).
-// The barrier ensures three things: all members agree on the counts in the former shares; every later counter reset
-// covers the folded shares; and this node has all earlier resets. Only then does the node complete the folds. If the
-// members change in the meantime, the node first waits for another barrier.
-//
-// A node that was removed from the members could return with a counter reset that does not cover the folded shares.
-// Folding therefore waits for such a node, unless it was removed permanently. Not thread-safe.
+// A fold consists of two writes, with a barrier (shard/progress/barriers.hpp) between them: one prepares it, and one
+// completes it. Not thread-safe.
 #pragma once
 
-#include <phoenix/net/time.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "shard/gc/gc_context.hpp"
+#include "base/procedure.hpp"
+#include "shard/delta/replicator.hpp"
+#include "shard/progress/barriers.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -23,51 +19,52 @@ namespace phoenix::replication {
 
 class counter_pruner {
 public:
-    explicit counter_pruner(gc_context& context) noexcept : context_(context) {}
+    /// The arguments must outlive the pruner.
+    counter_pruner(procedure& runner, object_store& objects, const replicator& delta,
+                   const member_list& members, barriers& rounds) noexcept
+        : procedure_(runner), objects_(objects), delta_(delta), members_(members), barriers_(rounds) {}
 
-    /// Does a small part of the work. Returns the latest time for the next call.
-    net::monotonic_time serve(net::monotonic_time now);
+    /// The body of the procedure, which must be restarted when the node has a new incarnation.
+    [[nodiscard]] net::task<> run();
 
     /// Must be called when the members have changed.
-    void members_changed() noexcept { absent_ = context_.delta.acks().members().find_absent(); }
-
-    /// Must be called when the node has a new incarnation.
-    void reset() noexcept {
-        step_ = step::waiting;
-        has_asked_ = false;
-        index_ = 0;
-        prepared_.clear();
-        continued_.clear();
-    }
+    void members_changed() noexcept { absent_ = members_.find_absent(); }
 
     void describe(gc_status& status) const;
 
 private:
-    enum class step : std::uint8_t { waiting, preparing, completing, done };
+    /// An incarnation has only one share to fold into, so it must not fold an object twice. A run that follows a failed
+    /// one therefore continues its work.
+    struct progress {
+        crdt::replica_id incarnation;
+        /// The next index to prepare; no_index after the last one.
+        std::size_t next = 0;
+        /// The indices of the objects whose folds are prepared.
+        std::vector<std::size_t> prepared;
+        bool has_prepared_any = false;
+        bool is_done = false;
+    };
 
-    /// False if counters cannot be folded now, for example while the disk is full or a type is being upgraded.
-    [[nodiscard]] bool can_fold() const;
+    [[nodiscard]] bool may_fold() const;
     [[nodiscard]] bool is_needed() const;
-    void prepare_some();
-    void ask();
-    void complete_some();
+    [[nodiscard]] net::task<> fold_all();
+    [[nodiscard]] net::task<> prepare_folds();
+    /// Stops early once member_list::arrivals() differs from `arrivals`.
+    [[nodiscard]] net::task<> complete_folds(std::uint64_t arrivals);
 
-    gc_context& context_;
-    step step_ = step::waiting;
+    procedure& procedure_;
+    object_store& objects_;
+    const replicator& delta_;
+    const member_list& members_;
+    barriers& barriers_;
+    const procedure::condition may_fold_ = [this] {
+        return may_fold();
+    };
     /// A former member that may still return; 0 if there is none.
     node_id absent_ = 0;
-    /// The number of transfers that this node had joined when it began to look for folds.
-    std::uint64_t transfers_ = 0;
-    bool has_asked_ = false;
+    progress progress_;
+    /// The latest barrier of fold_all(); 0 outside of it.
     std::uint64_t request_ = 0;
-    /// The value of member_list::arrivals() at the last request.
-    std::uint64_t arrivals_ = 0;
-    /// The next index that prepare_some() visits; no_index after the last one.
-    std::size_t index_ = 0;
-    /// The indices of the objects whose folds are prepared.
-    std::vector<std::size_t> prepared_;
-    /// The objects in which a further fold was prepared after the completion of one. They need the next barrier.
-    std::vector<std::size_t> continued_;
     std::uint64_t folded_ = 0;
 };
 

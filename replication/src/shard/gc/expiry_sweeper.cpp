@@ -13,14 +13,16 @@ constexpr std::size_t expired_per_turn = 512;
 
 } // namespace
 
-expiry_sweeper::expiry_sweeper(gc_context& context) : context_(context) {
-    if (std::ranges::any_of(context_.objects.types().all(), &object_type::is_expirable)) {
-        context_.objects.add_observer(*this);
+expiry_sweeper::expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
+                               const gc_options& options)
+    : objects_(objects), acks_(acks), barriers_(rounds), options_(options) {
+    if (std::ranges::any_of(objects_.types().all(), &object_type::is_expirable)) {
+        objects_.add_observer(*this);
     }
 }
 
 expiry_sweeper::~expiry_sweeper() {
-    context_.objects.remove_observer(*this);
+    objects_.remove_observer(*this);
 }
 
 void expiry_sweeper::note(const stored_object& object) noexcept {
@@ -42,27 +44,27 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     if (waiting_.size() == 0 || now < due_) {
         return waiting_.size() == 0 ? net::no_deadline : due_;
     }
-    due_ = net::later(now, context_.options.interval);
-    const bool may_sleep = context_.delta.acks().sleeps_when_idle();
-    if (!context_.is_first_member()) {
+    due_ = net::later(now, options_.interval);
+    const bool may_sleep = acks_.sleeps_when_idle();
+    if (!barriers_.is_first_member()) {
         return may_sleep ? net::no_deadline : due_;
     }
-    object_store& objects = context_.objects;
-    const std::uint64_t settled = context_.delta.acks().stable_time();
+    // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
+    const std::uint64_t settled = acks_.stable_time();
     for (std::size_t left = expired_per_turn; left > 0; --left) {
         const std::optional<std::size_t> index = waiting_.pop(settled);
         if (!index) {
             return may_sleep ? await_deadline(now) : due_;
         }
         // A repair replaces states without notifying the sweeper, so the object at this index may be gone by now.
-        const stored_object* const object = objects.table().find_at(*index);
+        const stored_object* const object = objects_.table().find_at(*index);
         if (object == nullptr || object->is_removed()) {
             continue;
         }
         if (object->deadline() > settled) {
             note(*object);
-        } else if (objects.can_change(object->type(), object->key())) {
-            objects.remove(*index);
+        } else if (objects_.can_change(object->type(), object->key())) {
+            objects_.remove(*index);
             ++expired_;
         } else {
             waiting_.set(*index, settled + 1);
@@ -75,10 +77,10 @@ net::monotonic_time expiry_sweeper::await_deadline(net::monotonic_time now) {
     if (waiting_.size() == 0) {
         return net::no_deadline;
     }
-    const std::uint64_t time = context_.objects.wall_time();
+    const std::uint64_t time = objects_.wall_time();
     if (waiting_.earliest() < time) {
-        context_.delta.acks().request_times(now);
-        return std::min(due_, context_.delta.acks().next_due());
+        acks_.request_times(now);
+        return std::min(due_, acks_.next_due());
     }
     // The cluster time may be corrected meanwhile.
     constexpr std::uint64_t rest_max_us = 60'000'000;

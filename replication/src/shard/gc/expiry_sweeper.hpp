@@ -6,16 +6,18 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/deadline_index.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
 
-#include "shard/gc/gc_context.hpp"
+#include "shard/progress/barriers.hpp"
 
 namespace phoenix::replication {
 
 class expiry_sweeper final : private change_observer {
 public:
-    /// Precondition: the store is empty.
-    explicit expiry_sweeper(gc_context& context);
+    /// The arguments must outlive the sweeper. Precondition: the store is empty.
+    expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
+                   const gc_options& options);
 
     expiry_sweeper(const expiry_sweeper&) = delete;
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
@@ -36,7 +38,10 @@ private:
     /// deadline has passed.
     [[nodiscard]] net::monotonic_time await_deadline(net::monotonic_time now);
 
-    gc_context& context_;
+    object_store& objects_;
+    ack_exchange& acks_;
+    const barriers& barriers_;
+    const gc_options& options_;
     /// The objects that have a deadline and are not removed.
     deadline_index waiting_;
     net::monotonic_time due_{};

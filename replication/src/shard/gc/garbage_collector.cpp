@@ -1,8 +1,9 @@
 #include "shard/gc/garbage_collector.hpp"
 
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/config.hpp>
 
 #include "base/options_check.hpp"
+#include "shard/gc/despite_full_disk.hpp"
 
 #include <fmt/format.h>
 
@@ -11,56 +12,65 @@
 
 namespace phoenix::replication {
 
-namespace {
-
-/// Serves a part whose writes free memory. The first member makes these writes for all, so its full disk must not stop
-/// them. If a crash loses one, the node gets it back from its peers, or repeats it.
-template <class Part>
-[[nodiscard]] net::monotonic_time serve_despite_disk(Part& part, object_store& objects,
-                                                     net::monotonic_time now) {
-    if (!objects.is_disk_full()) [[likely]] {
-        return part.serve(now);
-    }
-    const scope_exit restore([&objects] { objects.set_disk_full(true); });
-    objects.set_disk_full(false);
-    return part.serve(now);
+garbage_collector::garbage_collector(const context& given, const gc_options& options)
+    : options_(options), objects_(given.objects), delta_(given.delta), acks_(delta_.acks()),
+      members_(given.members.list()), barriers_(given.rounds),
+      host_{.loop = given.loop,
+            .ticked = given.ticked,
+            .may_run = [this] { return is_open() && !is_closed_; },
+            .request_tick = [this] { request_tick(); },
+            .report_failure =
+                [this](std::exception_ptr failure) {
+                    failure_ = std::move(failure);
+                }},
+      collector_(collecting_, objects_, delta_, members_, barriers_, options_, given.is_copying),
+      pruner_(folding_, objects_, delta_, members_, barriers_),
+      rights_(taking_over_, objects_, delta_, members_, barriers_, options_),
+      incarnations_(retiring_, objects_, delta_, members_, barriers_, options_),
+      expiry_(objects_, acks_, barriers_, options_),
+      census_(given.loop, objects_, delta_, options_, given.memory_max, given.objects_share),
+      absences_(objects_, acks_, given.members, barriers_, census_, options_) {
+    options_.validate();
 }
 
-} // namespace
-
-garbage_collector::garbage_collector(gc_context context)
-    : context_(std::move(context)), collector_(context_), pruner_(context_), rights_(context_),
-      incarnations_(context_), expiry_(context_), census_(context_), absences_(context_, census_) {
-    context_.options.validate();
+void garbage_collector::start(net::scope& children) {
+    if (std::ranges::any_of(objects_.types().all(), &object_type::keeps_rights)) {
+        children.spawn(taking_over_.run([this] { return rights_.run(); }));
+    }
+    if (options_.is_enabled) {
+        children.spawn(collecting_.run([this] { return collector_.run(); }));
+        children.spawn(folding_.run([this] { return pruner_.run(); }));
+        children.spawn(retiring_.run([this] { return incarnations_.run(); }));
+    }
 }
 
 void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = census_.serve(now);
-    // A node that is loading does not know all members yet.
-    if (context_.delta.acks().phase() == codec::node_phase::open) {
-        next_tick_ =
-            std::min({next_tick_, serve_despite_disk(expiry_, context_.objects, now), rights_.serve(now)});
-        if (context_.options.is_enabled) {
-            next_tick_ = std::min({next_tick_, absences_.serve(now, out),
-                                   serve_despite_disk(collector_, context_.objects, now), pruner_.serve(now),
-                                   incarnations_.serve(now)});
+    if (is_open()) {
+        next_tick_ = std::min(next_tick_, despite_full_disk(objects_, [&] { return expiry_.serve(now); }));
+        if (options_.is_enabled) {
+            next_tick_ = std::min(next_tick_, absences_.serve(now, out));
         }
     }
-    if (excluded_ != context_.delta.acks().members().excluded()) [[unlikely]] {
+    if (std::exchange(arrivals_, members_.arrivals()) != members_.arrivals()) [[unlikely]] {
+        taking_over_.restart();
+    }
+    if (excluded_ != members_.excluded()) [[unlikely]] {
         announce_exclusions(out);
     }
-    if (draft_ || context_.barrier.needs_seal()) {
+    if (draft_ || barriers_.needs_seal()) {
         answer(now, out);
+    }
+    if (failure_) [[unlikely]] {
+        std::rethrow_exception(std::exchange(failure_, nullptr));
     }
 }
 
 void garbage_collector::announce_exclusions(protocol_output& out) {
-    ack_exchange& acks = context_.delta.acks();
-    const std::vector<node_id> before = std::exchange(excluded_, acks.members().excluded());
+    const std::vector<node_id> before = std::exchange(excluded_, members_.excluded());
     for (const node_id node : excluded_) {
         if (!std::ranges::binary_search(before, node)) {
-            out.log(acks.members().is_cluster() ? net::log_level::warning : net::log_level::info,
-                    "member_excluded",
+            out.log(members_.is_cluster() ? net::log_level::warning : net::log_level::info, "member_excluded",
                     fmt::format("a majority goes on without node {}, whose absence has pinned too much "
                                 "memory. On its return, it hands over its changes and loads again; renewals "
                                 "of deadlines that only it has seen may come too late",
@@ -69,42 +79,47 @@ void garbage_collector::announce_exclusions(protocol_output& out) {
         }
     }
     for (const node_id node : before) {
-        if (acks.members().is_awaited(node)) {
+        if (members_.is_awaited(node)) {
             out.log(net::log_level::info, "member_included",
                     fmt::format("expiry and garbage collection wait for node {} again", node),
                     {{"peer", node}});
         }
     }
     // The answers bring the peers' new settled times, so that expired objects are removed at once.
-    for (const auto& [id, link] : acks.links()) {
-        static_cast<void>(acks.ask(id));
+    for (const auto& [id, link] : acks_.links()) {
+        static_cast<void>(acks_.ask(id));
     }
     request_tick();
 }
 
 void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
     if (!draft_) {
-        if (!context_.delta.is_covered() || context_.delta.has_skipped_changes()) {
+        // An answer promises that this node's batches and its data are the same. With data outside of batches, the
+        // asker could miss a concurrent write. With skipped changes, this node could lack a removal.
+        if (!delta_.is_covered() || delta_.has_skipped_changes()) {
             return;
         }
         if (now < next_seal_) {
             next_tick_ = std::min(next_tick_, next_seal_);
             return;
         }
-        context_.delta.close_batch(now);
-        if (context_.delta.has_unsendable_changes()) {
+        delta_.close_batch(now);
+        if (delta_.has_unsendable_changes()) {
             return;
         }
-        draft_ = context_.barrier.seal();
-        context_.objects.note_barrier();
-        next_seal_ = net::later(now, context_.delta.acks().pace().round());
+        draft_ = barriers_.seal();
+        objects_.note_barrier();
+        next_seal_ = net::later(now, acks_.pace().round());
         if (disk_ != nullptr) {
             unsaved_ = disk_->save();
         }
         request_tick();
     }
+    // A node that answered from memory could crash, and return from its disk with data whose tombstones are gone.
     if (disk_ == nullptr || !awaits_disk(now, out)) {
-        context_.barrier.publish(*std::exchange(draft_, std::nullopt));
+        PHOENIX_ASSERT(disk_ == nullptr || skips_disk_ || disk_->has_saved(unsaved_),
+                       "an answer survives a crash, unless the disk is skipped", draft_->version);
+        barriers_.publish(*std::exchange(draft_, std::nullopt));
     }
 }
 
@@ -114,12 +129,11 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
         return false;
     }
     if ((disk_->accepts_changes() && !disk_->is_stalled()) ||
-        context_.options.on_absence != absence_policy::exclude) {
+        options_.on_absence != absence_policy::exclude) {
         return true;
     }
-    next_tick_ = std::min(next_tick_, net::later(now, context_.options.interval));
-    if (!skips_disk_ && disk_->accepts_changes() &&
-        now < net::later(next_seal_, context_.options.absence_min)) {
+    next_tick_ = std::min(next_tick_, net::later(now, options_.interval));
+    if (!skips_disk_ && disk_->accepts_changes() && now < net::later(next_seal_, options_.absence_min)) {
         return true; // the stall may end soon
     }
     // An exclusion needs this node's answer, and the shards that call for it may all be on other nodes.
@@ -139,27 +153,25 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
 
 void garbage_collector::members_changed() {
     pruner_.members_changed();
-    incarnations_.reset();
     absences_.recheck();
 }
 
-void garbage_collector::reset() {
+void garbage_collector::restart() {
     draft_.reset();
-    collector_.reset();
-    pruner_.reset();
-    rights_.reset();
-    incarnations_.reset();
+    for (procedure* const each : {&collecting_, &folding_, &taking_over_, &retiring_}) {
+        each->restart();
+    }
     absences_.reset();
 }
 
 gc_status garbage_collector::status(net::monotonic_time now) const {
     gc_status status;
-    for (const batch_vector& each : context_.delta.marks().all()) {
+    for (const batch_vector& each : delta_.marks().all()) {
         status.watermark.merge(each);
     }
-    status.removed_objects = context_.objects.table().removed();
+    status.removed_objects = objects_.table().removed();
     status.pinned_bytes = collector_.copied_bytes();
-    status.unsent_deltas = context_.delta.unsent().deltas();
+    status.unsent_deltas = delta_.unsent().deltas();
     status.expired_objects = expiry_.expired();
     collector_.describe(now, status);
     pruner_.describe(status);

@@ -2,14 +2,13 @@
 // (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp). It
 // also takes over the rights of ended incarnations (rights_collector.hpp).
 //
-//   garbage_collector gc({objects, delta, barrier, members, options, memory_max, objects_share, is_copying, clock});
-//   node.add(gc)        ;                           // after the other protocols of the context
+//   node.add(gc);                                   // after the replicator and the barriers
+//   gc.start(children);
 //
-// The garbage_collector sends no frames of its own. Once all changes of this node are in batches and on disk, the
-// garbage_collector lets the barrier protocol answer the requests of other nodes. Garbage collection depends on every
-// member's answer, not on age, so an absent member delays garbage collection, folding and the removal of expired
-// objects, within the bound of absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not
-// thread-safe.
+// The parts that ask for barriers are coroutines (base/procedure.hpp). tick() does the periodic work, and answers the
+// barriers of all nodes. It sends no frames of its own. Garbage collection depends on every member's answer, not on
+// age, so an absent member delays garbage collection, folding and the removal of expired objects, within the bound of
+// absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -17,15 +16,17 @@
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/procedure.hpp"
 #include "shard/gc/absence_monitor.hpp"
 #include "shard/gc/counter_pruner.hpp"
 #include "shard/gc/expiry_sweeper.hpp"
-#include "shard/gc/gc_context.hpp"
 #include "shard/gc/incarnation_pruner.hpp"
 #include "shard/gc/rights_collector.hpp"
 #include "shard/gc/tombstone_collector.hpp"
 #include "shard/persistence/persistence.hpp"
 
+#include <exception>
+#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
@@ -34,8 +35,27 @@ namespace phoenix::replication {
 
 class garbage_collector final : public protocol {
 public:
+    /// The references must outlive the garbage_collector. See the parts for the meanings of the other fields.
+    struct context {
+        net::loop& loop;
+        change_signal& ticked;
+        object_store& objects;
+        replicator& delta;
+        barriers& rounds;
+        member_exchange& members;
+        std::size_t memory_max;
+        std::size_t objects_share;
+        std::function<bool()> is_copying;
+    };
+
     /// Throws errc::invalid_options.
-    explicit garbage_collector(gc_context context);
+    garbage_collector(const context& given, const gc_options& options);
+
+    /// Spawns the procedures.
+    void start(net::scope& children);
+
+    /// Keeps the procedures from continuing. Their cancellation takes a moment, in which the disk is closed already.
+    void close() noexcept { is_closed_ = true; }
 
     /// `disk` must outlive the garbage_collector.
     void set_disk(persistence& disk) noexcept { disk_ = &disk; }
@@ -63,8 +83,8 @@ public:
     /// Must be called when the member list has changed.
     void members_changed();
 
-    /// Must be called when the node has a new incarnation.
-    void reset();
+    /// Must be called when the node has a new incarnation. The barriers so far prove nothing about its state.
+    void restart();
 
     /// The size of the states that the present collection has copied.
     [[nodiscard]] std::size_t copied_bytes() const noexcept { return collector_.copied_bytes(); }
@@ -78,6 +98,9 @@ public:
     [[nodiscard]] gc_status status(net::monotonic_time now) const;
 
 private:
+    /// A node that is loading does not know all members yet.
+    [[nodiscard]] bool is_open() const noexcept { return acks_.phase() == codec::node_phase::open; }
+
     /// Seals and publishes this node's barrier row (shard/progress/barriers.hpp).
     void answer(net::monotonic_time now, protocol_output& out);
     /// True if the sealed row must wait for the disk. A full, failed or hung disk is awaited only within the bound on
@@ -85,8 +108,18 @@ private:
     [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
     void announce_exclusions(protocol_output& out);
 
-    gc_context context_;
+    const gc_options options_;
+    object_store& objects_;
+    replicator& delta_;
+    ack_exchange& acks_;
+    const member_list& members_;
+    barriers& barriers_;
     persistence* disk_ = nullptr;
+    const procedure::host host_;
+    procedure collecting_{host_};
+    procedure folding_{host_};
+    procedure taking_over_{host_};
+    procedure retiring_{host_};
     tombstone_collector collector_;
     counter_pruner pruner_;
     rights_collector rights_;
@@ -94,6 +127,11 @@ private:
     expiry_sweeper expiry_;
     memory_census census_;
     absence_monitor absences_;
+    /// The exception of a procedure. The next tick() throws it, so that it is logged and counted like any other.
+    std::exception_ptr failure_;
+    bool is_closed_ = false;
+    /// The value of member_list::arrivals() in the last tick.
+    std::uint64_t arrivals_ = 0;
     /// The excluded members at the last call of announce_exclusions().
     std::vector<node_id> excluded_;
     /// A sealed barrier row, to be published once `unsaved_` is on disk.

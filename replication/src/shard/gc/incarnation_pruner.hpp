@@ -1,47 +1,41 @@
 // Retires this node's oldest incarnations: replaces their entries in the version vector by one summary
 // (base/batch_vector.hpp). Acks then take the summary to the other nodes (shard/rejoin/retired_origins.hpp).
-//
-// A node with other entries would refuse the summary. So the pruner first waits for a barrier
-// (shard/progress/barriers.hpp). If its entries have not changed meanwhile, all members have the same ones, also on their
-// disks. Like folding, retirement waits for former members that may return. Not thread-safe.
+// Not thread-safe.
 #pragma once
 
-#include <phoenix/net/time.hpp>
-
 #include "base/batch_vector.hpp"
-#include "shard/gc/gc_context.hpp"
+#include "base/procedure.hpp"
+#include "shard/delta/replicator.hpp"
+#include "shard/progress/barriers.hpp"
 
-#include <cstddef>
-#include <cstdint>
 #include <optional>
 
 namespace phoenix::replication {
 
 class incarnation_pruner {
 public:
-    explicit incarnation_pruner(gc_context& context) noexcept : context_(context) {}
+    /// The arguments must outlive the pruner.
+    incarnation_pruner(procedure& runner, const object_store& objects, replicator& delta,
+                       const member_list& members, barriers& rounds, const gc_options& options) noexcept
+        : procedure_(runner), objects_(objects), delta_(delta), members_(members), barriers_(rounds),
+          options_(options) {}
 
-    /// Returns the latest time for the next call.
-    net::monotonic_time serve(net::monotonic_time now);
-
-    /// Starts over. Must be called when the members have changed, or the node has a new incarnation.
-    void reset() noexcept {
-        summary_.reset();
-        origins_seen_ = 0;
-    }
+    /// The body of the procedure, which must be restarted when the node has a new incarnation.
+    [[nodiscard]] net::task<> run();
 
 private:
+    [[nodiscard]] net::task<> retire(batch_vector::entry summary);
+    /// Waits until the result of find_summary() may have changed.
+    [[nodiscard]] net::task<> until_changed();
     /// Returns the summary that is due, if any.
     [[nodiscard]] std::optional<batch_vector::entry> find_summary() const;
 
-    gc_context& context_;
-    /// The summary that waits for the barrier `request_`.
-    std::optional<batch_vector::entry> summary_;
-    std::uint64_t request_ = 0;
-    /// The value of member_list::arrivals() at the request.
-    std::uint64_t arrivals_ = 0;
-    /// The size of the version vector at the last search for a summary.
-    std::size_t origins_seen_ = 0;
+    procedure& procedure_;
+    const object_store& objects_;
+    replicator& delta_;
+    const member_list& members_;
+    barriers& barriers_;
+    const gc_options& options_;
 };
 
 } // namespace phoenix::replication

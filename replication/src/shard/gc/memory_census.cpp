@@ -1,6 +1,7 @@
 #include "shard/gc/memory_census.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <exception>
 #include <limits>
 #include <memory>
@@ -15,6 +16,7 @@ constexpr int pause_per_pass = 32;
 /// The same, for passes that only feed the status.
 constexpr int pause_per_status_pass = 256;
 constexpr std::size_t census_objects_per_turn = 4096;
+constexpr net::nanoseconds census_turn_max = std::chrono::microseconds(250);
 /// A smaller object is measured in about the time that it takes to read the clock.
 constexpr std::size_t timed_bytes_min = 1024;
 constexpr std::size_t size_unit_bytes = 16;
@@ -34,7 +36,10 @@ std::size_t memory_of(const stored_object& object) {
     return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
 }
 
-memory_census::memory_census(gc_context& context) : context_(context) {}
+memory_census::memory_census(net::loop& loop, object_store& objects, replicator& delta,
+                             const gc_options& options, std::size_t memory_max, std::size_t objects_share)
+    : loop_(loop), objects_(objects), delta_(delta), options_(options), memory_max_(memory_max),
+      objects_share_(objects_share) {}
 
 memory_census::~memory_census() {
     std::erase(root_->shards_, this);
@@ -44,7 +49,7 @@ memory_census::~memory_census() {
 }
 
 void memory_census::report_to(memory_census& node) {
-    at_root_.emplace(node, context_.objects);
+    at_root_.emplace(node, objects_);
     node.shards_.push_back(this);
     root_ = &node;
 }
@@ -68,12 +73,11 @@ void memory_census::set_gauge(std::function<std::size_t()> gauge) {
 }
 
 std::size_t memory_census::used_bytes() const {
-    return has_gauge() ? root_->gauge_()
-                       : root_->tracked_bytes_ + context_.memory_max - root_->context_.objects_share;
+    return has_gauge() ? root_->gauge_() : root_->tracked_bytes_ + memory_max_ - root_->objects_share_;
 }
 
 void memory_census::update_limit() noexcept {
-    const std::size_t exceeded = tracked_bytes_ > context_.objects_share ? context_.objects_share : 0;
+    const std::size_t exceeded = tracked_bytes_ > objects_share_ ? objects_share_ : 0;
     if (std::exchange(exceeded_share_, exceeded) != exceeded) {
         for (const account* const each : accounts_) {
             each->objects_.set_exceeded_share(exceeded);
@@ -97,7 +101,7 @@ memory_census::account::account(memory_census& census, object_store& objects)
 
 void memory_census::account::observe() {
     // revision() reads the node's own store directly, which saves a call for each write.
-    if (census_->enforces_limit() || &objects_ != &census_->context_.objects) {
+    if (census_->enforces_limit() || &objects_ != &census_->objects_) {
         objects_.add_observer(*this);
         objects_.add_erasure_observer(*this);
     }
@@ -134,13 +138,13 @@ void memory_census::account::track(const stored_object& object) noexcept {
     if (!census_->enforces_limit()) {
         return;
     }
-    const gc_context& context = census_->context_;
+    net::driver& clock = census_->loop_.backend();
     try {
         if (sizes_[object.index()] * size_unit_bytes < timed_bytes_min || object.is_removed()) {
             record(object.index(), memory_of(object));
-        } else if (const net::monotonic_time began = context.clock(); began >= census_->tracking_due_) {
+        } else if (const net::monotonic_time began = clock.now(); began >= census_->tracking_due_) {
             record(object.index(), memory_of(object));
-            census_->tracking_due_ = net::later(began, pause_per_pass * (context.clock() - began));
+            census_->tracking_due_ = net::later(began, pause_per_pass * (clock.now() - began));
         }
     } catch (const std::exception&) {
         // The next pass measures the object.
@@ -185,8 +189,7 @@ net::monotonic_time memory_census::count_pinned(net::monotonic_time now) {
 }
 
 std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
-    const object_store& objects = context_.objects;
-    return {objects.changes() + objects.table().rebuilds() + observed_, objects.size()};
+    return {objects_.changes() + objects_.table().rebuilds() + observed_, objects_.size()};
 }
 
 net::monotonic_time memory_census::due() const noexcept {
@@ -196,7 +199,7 @@ net::monotonic_time memory_census::due() const noexcept {
     if (pass_.is_running || tracked_bytes_ > recount_bytes_) {
         return pass_.is_running ? net::monotonic_time() : std::min(recount_due_, pass_due_);
     }
-    const bool is_needed = revision() != counted_ || pinned_.is_counted || context_.objects.is_memory_full();
+    const bool is_needed = revision() != counted_ || pinned_.is_counted || objects_.is_memory_full();
     return is_needed ? pass_due_ : idle_pass_due_;
 }
 
@@ -208,8 +211,8 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
         counted_ = revision();
         pass_.is_full = pinned_.full_pass_due <= now;
     }
-    const std::uint64_t cluster_time = pinned_.is_counted ? context_.objects.wall_time() : 0;
-    const net::monotonic_time began = context_.clock();
+    const std::uint64_t cluster_time = pinned_.is_counted ? objects_.wall_time() : 0;
+    const net::monotonic_time began = loop_.backend().now();
     std::size_t untimed_bytes = 0;
     for (std::size_t left = census_objects_per_turn; left > 0 && pass_.store < accounts_.size(); --left) {
         account& owner = *accounts_[pass_.store];
@@ -221,12 +224,12 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
         }
         if (untimed_bytes >= 8 * timed_bytes_min) {
             untimed_bytes = 0;
-            if (context_.clock() - began >= context_.turn_max / 4) {
+            if (loop_.backend().now() - began >= census_turn_max) {
                 break;
             }
         }
     }
-    pass_.duration += context_.clock() - began;
+    pass_.duration += loop_.backend().now() - began;
     if (pass_.store < accounts_.size()) {
         return now;
     }
@@ -269,21 +272,20 @@ std::size_t memory_census::garbage_in(const stored_object& object) const {
         return 0;
     }
     const std::size_t before = encoded_bytes_of(*copy);
-    copy->collect({}, context_.objects.self());
+    copy->collect({}, objects_.self());
     return before - std::min(before, encoded_bytes_of(*copy));
 }
 
 void memory_census::end_pass(net::monotonic_time now) {
-    const gc_options& options = context_.options;
     pass ended = std::exchange(pass_, {});
     const net::nanoseconds pause =
         (pinned_.is_counted || enforces_limit() ? pause_per_pass : pause_per_status_pass) * ended.duration;
     types_ = std::move(ended.types);
-    pass_due_ = net::later(now, ended.is_full ? options.interval : std::max(options.interval, pause));
-    idle_pass_due_ = types_.empty() ? net::no_deadline : net::later(pass_due_, options.search_interval);
+    pass_due_ = net::later(now, ended.is_full ? options_.interval : std::max(options_.interval, pause));
+    idle_pass_due_ = types_.empty() ? net::no_deadline : net::later(pass_due_, options_.search_interval);
     recount_due_ = net::later(now, 2 * ended.duration);
-    const std::size_t room = context_.objects_share - std::min(context_.objects_share, tracked_bytes_);
-    recount_bytes_ = tracked_bytes_ + std::max(room / 2, context_.objects_share / 32);
+    const std::size_t room = objects_share_ - std::min(objects_share_, tracked_bytes_);
+    recount_bytes_ = tracked_bytes_ + std::max(room / 2, objects_share_ / 32);
     if (!pinned_.is_counted) {
         return;
     }
@@ -293,13 +295,13 @@ void memory_census::end_pass(net::monotonic_time now) {
         pinned_.live_bytes = ended.live_bytes;
     }
     if (ended.is_full || pinned_.full_pass_due == net::no_deadline) {
-        pinned_.full_pass_due = net::later(now, std::max(options.search_interval, pause));
+        pinned_.full_pass_due = net::later(now, std::max(options_.search_interval, pause));
     }
 }
 
 std::vector<type_memory> memory_census::types() const {
     std::vector<type_memory> rows;
-    for (const auto& type : context_.objects.types().all()) {
+    for (const auto& type : objects_.types().all()) {
         const auto found = types_.find(type->id());
         const type_total total = found != types_.end() ? found->second : type_total();
         rows.push_back({type->name(), total.objects, total.bytes});
@@ -308,7 +310,7 @@ std::vector<type_memory> memory_census::types() const {
 }
 
 std::size_t memory_census::pinned_bytes() const noexcept {
-    return context_.objects.table().removed_bytes() + pinned_.expired_bytes + pinned_.garbage_bytes;
+    return objects_.table().removed_bytes() + pinned_.expired_bytes + pinned_.garbage_bytes;
 }
 
 std::size_t memory_census::pinned_bytes_of_node() const noexcept {
@@ -322,7 +324,7 @@ std::size_t memory_census::pinned_bytes_of_node() const noexcept {
 std::size_t memory_census::unsent_bytes_of_node() const noexcept {
     std::size_t bytes = 0;
     for (const memory_census* const each : root_->shards_) {
-        if (replicator& delta = each->context_.delta; each != root_) {
+        if (replicator& delta = each->delta_; each != root_) {
             const std::size_t logged = delta.log().bytes();
             bytes += delta.unsent().bytes() + logged - std::min(logged, delta.options().buffer_bytes_kept);
         }

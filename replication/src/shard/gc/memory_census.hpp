@@ -1,6 +1,5 @@
 // Estimates the memory of the objects: by type, against the memory limit, and for data that waits to be forgotten.
 //
-//   memory_census census(context);
 //   const net::monotonic_time due = census.serve(now);  // in each turn
 //   for (const type_memory& each : census.types()) { ... }
 //
@@ -10,11 +9,11 @@
 // object, and measures it again when it changes. Not thread-safe.
 #pragma once
 
-#include <phoenix/net/time.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "shard/gc/gc_context.hpp"
+#include "shard/delta/replicator.hpp"
 #include "shard/store/sparse_array.hpp"
 
 #include <cstddef>
@@ -67,7 +66,10 @@ public:
         std::size_t bytes_ = 0;
     };
 
-    explicit memory_census(gc_context& context);
+    /// The references must outlive the census. For the sizes, see node_options::memory_max and
+    /// memory_status::objects_share.
+    memory_census(net::loop& loop, object_store& objects, replicator& delta, const gc_options& options,
+                  std::size_t memory_max, std::size_t objects_share);
     memory_census(const memory_census&) = delete;
     memory_census& operator=(const memory_census&) = delete;
     ~memory_census();
@@ -89,6 +91,9 @@ public:
     void set_gauge(std::function<std::size_t()> gauge);
 
     [[nodiscard]] bool has_gauge() const noexcept { return root_->gauge_ != nullptr; }
+
+    /// 0 if the node has no memory limit.
+    [[nodiscard]] std::size_t memory_max() const noexcept { return memory_max_; }
 
     /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
     /// Precondition: the node has a memory limit.
@@ -147,7 +152,7 @@ private:
         net::monotonic_time full_pass_due = net::no_deadline;
     };
 
-    [[nodiscard]] bool enforces_limit() const noexcept { return context_.objects_share != 0 && !has_gauge(); }
+    [[nodiscard]] bool enforces_limit() const noexcept { return objects_share_ != 0 && !has_gauge(); }
 
     /// Tells all stores whether the memory is full.
     void update_limit() noexcept;
@@ -160,7 +165,12 @@ private:
     [[nodiscard]] std::size_t garbage_in(const stored_object& object) const;
     void end_pass(net::monotonic_time now);
 
-    gc_context& context_;
+    net::loop& loop_;
+    object_store& objects_;
+    replicator& delta_;
+    const gc_options& options_;
+    const std::size_t memory_max_;
+    const std::size_t objects_share_;
     std::function<std::size_t()> gauge_;
     pass pass_;
     /// The revision at the beginning of the last pass.
@@ -191,7 +201,7 @@ private:
     /// This census, and those that report to it.
     std::vector<const memory_census*> shards_{this};
     /// Declared last, since its constructor uses the other members.
-    account own_{*this, context_.objects};
+    account own_{*this, objects_};
 };
 
 } // namespace phoenix::replication

@@ -82,6 +82,8 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
             link.claimed = std::exchange(link.waiting, {});
             link.until = from.has;
         }
+        // This wait gives a row its meaning. A node answers a request only after it has joined the asker's batches, and
+        // the asker counts the answer only after it has joined that node's batches.
         if (!link.until.leq(acks_.joined())) {
             return;
         }
@@ -123,6 +125,7 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
 
 void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_state& link,
                          protocol_output& out) {
+    // The row of a former incarnation makes promises about a state that a reload may have dropped.
     if (own_.about != to_wire(self_)) {
         link.unsent.erase(self_.node);
     }
@@ -130,7 +133,8 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
         return;
     }
     if (!acks_.has_acked_all(to)) {
-        // The replicator sends the ack at the beginning of the next tick.
+        // The peer learns from the last ack which batches a row must wait for. After an older ack, it would accept the
+        // row too early. The replicator sends the ack at the beginning of the next tick.
         acks_.schedule(now, to.peer);
         request_tick();
         return;
@@ -153,9 +157,11 @@ bool barriers::is_current(const codec::identity& replica) const noexcept {
 
 std::uint64_t barriers::answer_of(node_id node) const noexcept {
     const auto known = others_.find(node);
+    // A node that has restarted may have lost the batches that it had when it answered.
     if (known == others_.end() || !is_current(known->second.row.about)) {
         return 0;
     }
+    // A node with a later list may have sent data to a newcomer that this node does not wait for.
     if (known->second.row.list != acks_.members().number()) {
         return 0;
     }
@@ -166,6 +172,7 @@ std::uint64_t barriers::answer_of(node_id node) const noexcept {
 
 std::vector<node_id> barriers::participants() const {
     std::vector<node_id> all = awaited_members(acks_.peers(), acks_.members());
+    // A linked node can send its data here, whether it is listed or not.
     for (const auto& [id, link] : acks_.links()) {
         if (!acks_.members().is_listed(link.peer.node)) {
             all.push_back(link.peer.node);
@@ -175,10 +182,16 @@ std::vector<node_id> barriers::participants() const {
     return all;
 }
 
+bool barriers::is_first_member() const {
+    const std::vector<node_id> others = participants();
+    return others.empty() || self_.node < others.front();
+}
+
 void barriers::update_passed(net::monotonic_time now) {
     if (const std::uint64_t changes = changes_ + acks_.members().changes().count();
         changes != changes_seen_) {
         changes_seen_ = changes;
+        // This node's row counts like an answer, so that even a lone node waits for its batches and its disk.
         std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
         for (const node_id node : participants()) {
             answered = std::min(answered, answer_of(node));
@@ -189,6 +202,7 @@ void barriers::update_passed(net::monotonic_time now) {
             request_tick();
         }
     }
+    // Rows can be lost, and nodes answer only new requests. The answer to a later request serves all earlier ones.
     if (repeat_due_ <= now) {
         ++asked_;
         needs_seal_ = true;
@@ -198,6 +212,14 @@ void barriers::update_passed(net::monotonic_time now) {
         repeat_due_ = net::later(now, options_.repeat_interval);
     }
     PHOENIX_ASSERT(passed_ <= asked_, "only requests that were made can pass", passed_, asked_);
+}
+
+net::task<> barriers::pass(std::uint64_t& request) {
+    request = ask();
+    const auto may_go_on = [this, awaited = request] {
+        return has_passed(awaited) && acks_.phase() == codec::node_phase::open;
+    };
+    co_await ticked_.until(may_go_on);
 }
 
 std::uint64_t barriers::ask() noexcept {
@@ -224,6 +246,7 @@ std::uint64_t barriers::view() const {
     const auto leads_to_latest = [&](const auto& each) {
         return is_latest(each.second.peer);
     };
+    // The last batch of a fenced process may still be on its way over its link.
     if (!is_latest(self_) || !std::ranges::all_of(acks_.links(), leads_to_latest)) {
         return 0;
     }
@@ -288,6 +311,9 @@ codec::barrier barriers::seal() {
 }
 
 void barriers::publish(codec::barrier row) {
+    PHOENIX_ASSERT(row.about == to_wire(self_) && row.version > own_.version,
+                   "a node publishes the rows of its present incarnation, in order", row.version,
+                   own_.version);
     own_ = std::move(row);
     for (auto& [id, link] : links_) {
         link.unsent.insert(self_.node);

@@ -1,13 +1,13 @@
 // Barriers let a node confirm that all members have its batches, and that it has theirs.
 //
-//   const std::uint64_t request = all.ask();
-//   if (all.needs_seal()) {                         // in each turn
+//   co_await all.pass(request);                     // or all.ask(), and later all.has_passed(request)
+//
+//   if (all.needs_seal()) {                         // in each tick: garbage_collector::answer()
 //       ... put all local changes into batches ...
 //       codec::barrier draft = all.seal();
 //       ... wait until these batches are on disk ...
 //       all.publish(std::move(draft));
 //   }
-//   if (all.has_passed(request)) { ... }
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
@@ -26,6 +26,7 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/batch_vector.hpp"
+#include "base/change_signal.hpp"
 #include "shard/progress/ack_exchange.hpp"
 
 #include <cstdint>
@@ -39,11 +40,11 @@ namespace phoenix::replication {
 
 class barriers final : public protocol {
 public:
-    /// The first three arguments must outlive the protocol. `frames` holds limits that all members accept. Add the
-    /// protocol to a node after the replicator.
+    /// The arguments must outlive the protocol. `frames` holds limits that all members accept. `ticked` is notified at
+    /// the end of each tick. Add the protocol to a node after the replicator.
     barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
-             const ack_options& options) noexcept
-        : self_(self), acks_(acks), frames_(frames), options_(options) {}
+             const ack_options& options, change_signal& ticked) noexcept
+        : self_(self), acks_(acks), frames_(frames), options_(options), ticked_(ticked) {}
 
     [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
@@ -54,6 +55,10 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return repeat_due_; }
+
+    /// Makes a request, and waits until it has passed. Stores its number in `request` before it waits, so that a status
+    /// can name the blocker. Returns only in the phase `open`, since a loading node does not know whom to ask next.
+    [[nodiscard]] net::task<> pass(std::uint64_t& request);
 
     /// Returns the number of a new request.
     [[nodiscard]] std::uint64_t ask() noexcept;
@@ -82,11 +87,15 @@ public:
     /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<node_id> participants() const;
 
+    /// True if this node has a lower id than all participants. It then does the work that only one node needs to do.
+    [[nodiscard]] bool is_first_member() const;
+
     /// Tells all nodes that this node has folded counters (shard/gc/counter_pruner.hpp).
     void announce_fold() noexcept {
         ++own_folds_;
         ++folds_heard_;
         needs_seal_ = true;
+        request_tick();
     }
 
     /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
@@ -136,6 +145,7 @@ private:
     ack_exchange& acks_;
     const codec::limits& frames_;
     const ack_options& options_;
+    change_signal& ticked_;
     std::map<link_id, link_state> links_;
     std::map<node_id, accepted_row> others_;
     /// The last published row of this node.
