@@ -31,7 +31,7 @@ template <class Table>
 void check_part(std::string_view message, const object_part& part, const limits& bounds) {
     const std::string name(message);
     require_at_most(name + ".key in bytes", bounds.key_bytes_max, part.key.size());
-    require_at_most(name + ".total", bounds.object_bytes_max, part.total);
+    require_at_most(name + ".total", parts_total_max, part.total);
     if (part.bytes.empty()) [[unlikely]] {
         refuse(name + ".bytes", "at least one", "none");
     }

@@ -175,11 +175,11 @@ BOOST_AUTO_TEST_CASE(types_of_a_welcome_must_be_sorted_and_unique) {
 }
 
 BOOST_AUTO_TEST_CASE(a_welcome_must_allow_at_least_1024_bytes_per_frame_and_one_frame_per_window) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, welcome{.frame_bytes_max = 1023}),
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, welcome{.frames = {.frame_bytes_max = 1023}}),
                     "welcome.frame_bytes_max: expected 1024 or more, found 1023"));
-    BOOST_TEST(says(
-        encoding_refusal(errc::malformed_message, welcome{.frame_bytes_max = 4096, .window_bytes = 4095}),
-        "welcome.window_bytes"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
+                                     welcome{.frames = {.frame_bytes_max = 4096}, .window_bytes = 4095}),
+                    "welcome.window_bytes"));
 }
 
 BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros) {

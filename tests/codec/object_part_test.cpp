@@ -76,13 +76,11 @@ BOOST_AUTO_TEST_CASE(a_part_outside_its_object_is_refused) {
 BOOST_AUTO_TEST_CASE(trap_length_bomb) {
     // A tiny part is refused if it announces an object that exceeds the size limit.
     const std::vector<std::byte> bytes(1);
-    const object_part part{.total = limits{}.object_bytes_max + 1, .bytes = bytes};
+    const object_part part{.total = parts_total_max + 1, .bytes = bytes};
     BOOST_TEST(says(refusal(errc::limit_exceeded, [&] { (void)encode(transfer_part{1, part}); }),
-                    "transfer_part.total: expected at most 1073741824, found 1073741825"));
+                    "transfer_part.total: expected at most 1099511627776, found 1099511627777"));
     const frame sent = encode(transfer_part{1, {.total = 5000, .bytes = bytes}});
-    BOOST_TEST(says(refusal(errc::limit_exceeded,
-                            [&] { (void)decode<transfer_part>(sent.payload(), {.object_bytes_max = 4999}); }),
-                    "transfer_part.total"));
+    BOOST_TEST(decode<transfer_part>(sent.payload(), {.object_bytes_max = 4999}).part.total == 5000U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -147,12 +147,14 @@ inline welcome some(random_frames& from) {
     }
     welcome made{.software = from.text(from.below(20)),
                  .features = from.number(),
-                 .frame_bytes_max = static_cast<std::uint32_t>(1024 + from.below(1 << 20)),
-                 .window_bytes = (1 << 21) + from.number() / 2,
-                 .types = {},
-                 .entries_max = static_cast<std::uint32_t>(from.number()),
-                 .key_bytes_max = static_cast<std::uint32_t>(from.number()),
-                 .object_bytes_max = from.number()};
+                 .frames = {.frame_bytes_max = static_cast<std::uint32_t>(1024 + from.below(1 << 20))},
+                 .window_bytes = (1 << 21) + from.number() / 2};
+    for (const auto limit :
+         {&limits::entries_max, &limits::key_bytes_max, &limits::vector_entries_max, &limits::peers_max,
+          &limits::neighbours_max, &limits::types_max, &limits::name_bytes_max, &limits::text_bytes_max}) {
+        made.frames.*limit = static_cast<std::uint32_t>(from.number());
+    }
+    made.frames.object_bytes_max = from.number();
     for (const auto& [name, fingerprint] : types) {
         made.types.push_back({name, fingerprint});
         made.type_ids.push_back(fingerprint);
@@ -556,10 +558,6 @@ inline members some(random_frames& from) {
         rows[node] = {.node = node,
                       .incarnation = from.number(),
                       .listing = from.number(),
-                      .object_bytes_max = from.number(),
-                      .frame_bytes_max = static_cast<std::uint32_t>(from.number()),
-                      .entries_max = static_cast<std::uint32_t>(from.number()),
-                      .key_bytes_max = static_cast<std::uint32_t>(from.number()),
                       .types = from.some_types(),
                       .skipped = from.some_types(),
                       .is_dismissed = from.below(2) == 0};

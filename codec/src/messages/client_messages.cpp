@@ -44,7 +44,7 @@ void check_client_subscribe(const client_subscribe& message) {
 
 void check_client_objects(const client_objects& message, const limits& bounds) {
     require_at_most("client_objects.types", bounds.entries_max, message.entries.size());
-    require_at_most("client_objects.remaining", bounds.object_bytes_max, message.remaining);
+    require_at_most("client_objects.remaining", parts_total_max, message.remaining);
     if (message.entries.empty() && message.remaining != 0) {
         refuse("client_objects.remaining", "0 in a frame without entries", message.remaining);
     }
@@ -177,7 +177,7 @@ client_result client_result::read(std::span<const std::byte> payload, const limi
     const auto& flat = verified<wire::ClientResult>(kind, payload, bounds);
     const std::string_view reason = text(flat.reason());
     require_at_most("client_result.reason", client_result::reason_bytes_max, reason.size());
-    return {flat.number(), read_enum("client_result.outcome", flat.outcome(), client_outcome::unknown),
+    return {flat.number(), read_enum("client_result.outcome", flat.outcome(), client_outcome::too_large),
             std::string(reason)};
 }
 

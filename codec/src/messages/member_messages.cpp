@@ -21,11 +21,7 @@ struct flat_member {
     std::uint64_t node;
     std::uint64_t incarnation;
     std::uint64_t listing;
-    std::uint64_t object_bytes_max;
-    std::uint32_t frame_bytes_max;
-    std::uint32_t entries_max;
-    std::uint32_t key_bytes_max;
-    std::uint32_t flags;
+    std::uint64_t flags;
 };
 
 struct flat_ban {
@@ -33,8 +29,8 @@ struct flat_ban {
     std::uint64_t ban;
 };
 
-constexpr std::uint32_t dismissed_flag = 1;
-constexpr std::uint32_t named_flag = 2;
+constexpr std::uint64_t dismissed_flag = 1;
+constexpr std::uint64_t named_flag = 2;
 
 using type_lists = lists<std::uint64_t>;
 
@@ -95,8 +91,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<member_standing> standings;
     std::vector<std::uint32_t> caught_up;
     for (const member& each : message.rows) {
-        flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
-                        each.frame_bytes_max, each.entries_max, each.key_bytes_max,
+        flat.push_back({each.node, each.incarnation, each.listing,
                         (each.is_dismissed ? dismissed_flag : 0) | (each.is_named ? named_flag : 0)});
         if (each.exclusion != 0) {
             require_at_most("members.exclusions", member::exclusion_max, each.exclusion);
@@ -203,10 +198,6 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
         made.node = each.node;
         made.incarnation = each.incarnation;
         made.listing = each.listing;
-        made.object_bytes_max = each.object_bytes_max;
-        made.frame_bytes_max = each.frame_bytes_max;
-        made.entries_max = each.entries_max;
-        made.key_bytes_max = each.key_bytes_max;
         made.types = owned(types[row]);
         made.skipped = owned(skipped[row]);
         if (!marks.ends.empty()) {
@@ -226,17 +217,6 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
     }
     add_uncovered(detail::rows<vector_entry>("members.uncovered", flat.uncovered()), message.rows);
     return message;
-}
-
-limits lowered(limits own, const member& to) noexcept {
-    const auto lower = [](auto& limit, auto other) {
-        limit = other != 0 ? std::min(limit, other) : limit;
-    };
-    lower(own.object_bytes_max, to.object_bytes_max);
-    lower(own.frame_bytes_max, to.frame_bytes_max);
-    lower(own.entries_max, to.entries_max);
-    lower(own.key_bytes_max, to.key_bytes_max);
-    return own;
 }
 
 } // namespace phoenix::codec

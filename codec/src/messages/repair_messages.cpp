@@ -113,7 +113,7 @@ void check_copies(const object_copies& message, const limits& bounds) {
         require_at_most("object_copies.offset without a total", 0, message.offset);
         return;
     }
-    require_at_most("object_copies.total", bounds.object_bytes_max, message.total);
+    require_at_most("object_copies.total", parts_total_max, message.total);
     require_at_most("object_copies.types with a total", 1, message.copies.size());
     const std::size_t bytes = message.copies.front().state.size();
     if (bytes == 0 || bytes > message.total || message.offset > message.total - bytes) [[unlikely]] {

@@ -126,35 +126,36 @@ frame encode(const welcome& message, const limits& bounds) {
         fingerprints.push_back(each.fingerprint);
     }
     const type_columns types{names.view(), fingerprints};
-    check_welcome(message.software, message.frame_bytes_max, message.window_bytes, types, bounds);
+    check_welcome(message.software, message.frames.frame_bytes_max, message.window_bytes, types, bounds);
     require_types("welcome.type_ids", message.type_ids, bounds);
     check_compression(message.compressions, message.compression_window_bytes);
     const admission_terms& terms = message.terms;
     require_types("welcome.written_type_ids", terms.written_types, bounds);
-    require_types("welcome.shared_type_ids", terms.shared.types, bounds);
+    require_types("welcome.shared_type_ids", terms.shared_types, bounds);
     const format_columns formats(message.formats);
     message_builder out(
         welcome::kind, bounds,
         message.software.size() + formats.size_in_bytes() + names.values.size() + 12 * message.types.size() +
-            8 * (message.type_ids.size() + terms.written_types.size() + terms.shared.types.size()));
+            8 * (message.type_ids.size() + terms.written_types.size() + terms.shared_types.size()));
     const auto software = out.text(message.software);
     const auto flat_names = out.column(names.values);
     const auto flat_ends = out.column(names.ends);
     const auto flat_fingerprints = out.column(types.fingerprints);
     const auto type_ids = out.column(message.type_ids);
     const auto written = out.column(terms.written_types);
-    const auto shared = out.column(terms.shared.types);
+    const auto shared = out.column(terms.shared_types);
     const auto texts = out.column(formats.texts.values);
     const auto text_ends = out.column(formats.texts.ends);
     const auto versions = out.column(formats.versions);
     const auto stages = out.column(formats.stages);
+    const limits& frames = message.frames;
     return out.finish(wire::CreateWelcome(
-        out.flat(), software, message.features, message.frame_bytes_max, message.window_bytes, flat_names,
-        flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
+        out.flat(), software, message.features, frames.frame_bytes_max, message.window_bytes, flat_names,
+        flat_ends, flat_fingerprints, frames.entries_max, frames.key_bytes_max, frames.object_bytes_max,
         type_ids, message.compressions, message.compression_window_bytes, terms.flags, written, shared,
-        terms.shared.object_bytes_max, terms.shared.frame_bytes_max, terms.shared.entries_max,
-        terms.shared.key_bytes_max, texts, text_ends, versions, stages, terms.first_incarnation,
-        terms.receiver_ban));
+        frames.vector_entries_max, frames.peers_max, frames.neighbours_max, frames.types_max, texts,
+        text_ends, versions, stages, terms.first_incarnation, terms.receiver_ban, frames.name_bytes_max,
+        frames.text_bytes_max));
 }
 
 welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -168,12 +169,18 @@ welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) 
     check_compression(flat.compressions(), flat.compression_window_bytes());
     welcome message{.software = std::string(text(flat.software())),
                     .features = flat.features(),
-                    .frame_bytes_max = flat.frame_bytes_max(),
+                    .frames = {.frame_bytes_max = flat.frame_bytes_max(),
+                               .entries_max = flat.entries_max(),
+                               .key_bytes_max = flat.key_bytes_max(),
+                               .object_bytes_max = flat.object_bytes_max(),
+                               .vector_entries_max = flat.vector_entries_max(),
+                               .peers_max = flat.peers_max(),
+                               .neighbours_max = flat.neighbours_max(),
+                               .types_max = flat.types_max(),
+                               .name_bytes_max = flat.name_bytes_max(),
+                               .text_bytes_max = flat.text_bytes_max()},
                     .window_bytes = flat.window_bytes(),
                     .types = {},
-                    .entries_max = flat.entries_max(),
-                    .key_bytes_max = flat.key_bytes_max(),
-                    .object_bytes_max = flat.object_bytes_max(),
                     .type_ids = owned(type_ids),
                     .compressions = flat.compressions(),
                     .compression_window_bytes = flat.compression_window_bytes()};
@@ -183,11 +190,7 @@ welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) 
     require_types("welcome.shared_type_ids", shared, bounds);
     message.terms = {.flags = flat.admission(),
                      .written_types = owned(written),
-                     .shared = {.types = owned(shared),
-                                .object_bytes_max = flat.shared_object_bytes_max(),
-                                .frame_bytes_max = flat.shared_frame_bytes_max(),
-                                .entries_max = flat.shared_entries_max(),
-                                .key_bytes_max = flat.shared_key_bytes_max()},
+                     .shared_types = owned(shared),
                      .first_incarnation = flat.first_incarnation(),
                      .receiver_ban = flat.receiver_ban()};
     message.formats = read_formats(flat);

@@ -5,14 +5,17 @@
 //   mine.validate();
 //   frame_reader reader(mine);
 //
-// Encoding checks the limits too, so a peer with the same limits accepts every encoded frame. If nodes have different
-// limits for frames, entries, keys or objects, each node sends only changes that all nodes accept
-// (docs/reference/wire.md, members).
+// Encoding checks the limits too, so a peer with the same limits accepts every encoded frame. All members of a cluster
+// must have equal limits, and clients adopt them (docs/reference/guarantees.md, "Limits").
 #pragma once
 
 #include <cstdint>
 
 namespace phoenix::codec {
+
+/// The size of the largest delta or state that can be sent in parts. Concurrent writes add up in an object, so no
+/// setting limits its size.
+inline constexpr std::uint64_t parts_total_max = std::uint64_t{1} << 40;
 
 struct limits {
     /// Bytes of a frame's payload; 1 KiB to 256 MiB.
@@ -21,7 +24,7 @@ struct limits {
     std::uint32_t entries_max = 65'536;
     /// Bytes of a key; 1 to 16 MiB.
     std::uint32_t key_bytes_max = 64 * 1024;
-    /// Bytes of an object that is sent in parts; 1 KiB to 1 TiB.
+    /// Bytes of a value or element that a write puts into an object, and of an atomic batch; 1 KiB to 1 TiB.
     std::uint64_t object_bytes_max = std::uint64_t{1} << 30;
     /// Entries of all version vectors in a frame; 1 to 1'048'576.
     std::uint32_t vector_entries_max = 16'384;

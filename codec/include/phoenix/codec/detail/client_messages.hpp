@@ -112,6 +112,7 @@ enum class client_outcome : std::uint8_t {
     invalid,     ///< nothing was done, because the type or the object does not allow the write
     unavailable, ///< nothing was done, because the member cannot accept the write now
     unknown,     ///< the member has passed the write on, and does not know whether it was applied
+    too_large,   ///< nothing was done, because a key or a value exceeds a limit
 };
 
 struct client_result {

@@ -1,4 +1,4 @@
-// The members of a cluster, and the object types and limits that each of them supports.
+// The members of a cluster, and the object types that each of them supports.
 //
 //   members known;
 //   known.rows.push_back({.node = 7, .incarnation = 1'700'000'000'000'000, .types = ids});
@@ -45,15 +45,10 @@ struct member {
     std::uint64_t incarnation = 0;
     /// A counter that is even while the node is a member, and odd after the node was removed. Never decreases.
     std::uint64_t listing = 0;
-    /// The limits of the node for the size of objects, frames and keys, and for the entries of a frame; 0 if unknown.
-    std::uint64_t object_bytes_max = 0;
-    std::uint32_t frame_bytes_max = 0;
-    std::uint32_t entries_max = 0;
-    std::uint32_t key_bytes_max = 0;
     /// Ids of the object types that the node can read, ascending.
     std::vector<std::uint64_t> types = {};
     /// Ids of the object types for which the node has skipped data, ascending. The node skips objects and changes if it
-    /// does not know their type, or if they exceed a limit.
+    /// does not know their type, or if its version of the type cannot hold them.
     std::vector<std::uint64_t> skipped = {};
     /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters
     /// (docs/reference/wire.md).
@@ -67,7 +62,7 @@ struct member {
     std::uint32_t exclusion = 0;
     /// Hashes of facts about the formats of this incarnation, ascending (docs/reference/wire.md, "Formats").
     std::vector<std::uint64_t> marks = {};
-    /// Outlasts a restart, unlike types and limits, so that shards stay in place.
+    /// Outlasts a restart, unlike types, so that shards stay in place.
     member_zone zone = {};
     /// Only in the list of a placed shard: 1 plus the node's `listing` and `exclusion` in the cluster's list when its copy
     /// last caught up with the other copies; 0 if it never has. Never decreases.
@@ -102,8 +97,5 @@ struct members {
 };
 
 [[nodiscard]] frame encode(const members& message, const limits& bounds = {});
-
-/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
-[[nodiscard]] limits lowered(limits own, const member& to) noexcept;
 
 } // namespace phoenix::codec

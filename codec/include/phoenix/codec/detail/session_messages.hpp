@@ -99,22 +99,10 @@ inline constexpr std::uint64_t no_presence = 67108864;
 /// The bit of welcome::compressions that stands for the short forms (frame_shortener.hpp).
 inline constexpr std::uint32_t short_forms_bit = 1U << 16U;
 
-/// The types that one or more nodes can read, and their limits. A limit of 0 is unknown.
-struct capabilities {
-    /// Ascending ids.
-    std::vector<std::uint64_t> types = {};
-    std::uint64_t object_bytes_max = 0;
-    std::uint32_t frame_bytes_max = 0;
-    std::uint32_t entries_max = 0;
-    std::uint32_t key_bytes_max = 0;
-
-    friend bool operator==(const capabilities&, const capabilities&) = default;
-};
-
 /// The conditions on which the sender of a `welcome` links with its receiver (docs/reference/wire.md, "Admission"). By
 /// default, there are none.
 struct admission_terms {
-    /// The receiver is not a member, and must not restrict the types and limits of the sender's cluster.
+    /// The receiver is not a member, and must not restrict the types of the sender's cluster.
     static constexpr std::uint32_t checks_receiver = 1;
     /// The sender has the receiver's id in its member list, as a present or former member.
     static constexpr std::uint32_t knows_receiver = 2;
@@ -130,8 +118,8 @@ struct admission_terms {
     std::uint32_t flags = 0;
     /// The ascending ids of the type versions that the sender writes; empty if it admits nodes that lack them.
     std::vector<std::uint64_t> written_types = {};
-    /// The capabilities that the sender shares with all of its members.
-    capabilities shared = {};
+    /// The ascending ids of the type versions that the sender and all of its members can read.
+    std::vector<std::uint64_t> shared_types = {};
     /// The member::first_incarnation of the sender, and the member::ban that it knows for the receiver.
     std::uint64_t first_incarnation = 0;
     std::uint64_t receiver_ban = 0;
@@ -147,13 +135,11 @@ struct welcome {
 
     std::string software = {};
     std::uint64_t features = 0;
-    std::uint32_t frame_bytes_max = limits{}.frame_bytes_max;
+    /// Not validated. A member ignores those of an admin client.
+    limits frames = {};
     std::uint64_t window_bytes = 4 * std::uint64_t{limits{}.frame_bytes_max};
     /// Sorted by name, without duplicates.
     std::vector<type_entry> types = {};
-    std::uint32_t entries_max = limits{}.entries_max;
-    std::uint32_t key_bytes_max = limits{}.key_bytes_max;
-    std::uint64_t object_bytes_max = limits{}.object_bytes_max;
     /// Ids of all type versions that the sender can read, ascending.
     std::vector<std::uint64_t> type_ids = {};
     /// The compressions that the sender accepts: `short_forms_bit`, and bit n for value n of codec::compression.
