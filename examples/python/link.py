@@ -16,7 +16,7 @@ schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmeti
 
 WIRE_VERSION = 10
 CLIENT_NODE = 2**64 - 2
-FRAME_BYTES_MAX = 128 * 1024
+FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
 TIMEOUT_SECONDS = 10
 
@@ -69,6 +69,7 @@ class Link:
     """All methods block. After one has raised OSError, the link can only be closed."""
 
     def __init__(self, address, cluster, secret, type_ids):
+        self.frame_bytes_max = FRAME_BYTES_MAX
         self.socket = socket.create_connection(address, TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
@@ -91,6 +92,7 @@ class Link:
         self.send("Welcome", software="peer.py", frameBytesMax=FRAME_BYTES_MAX, windowBytes=2 * FRAME_BYTES_MAX,
                   typeIds=sorted(type_ids))
         self.welcome = decode("Welcome", self._expect("Welcome"))
+        self.frame_bytes_max = self.welcome.frameBytesMax
 
     def close(self):
         self.input.close()
@@ -113,7 +115,7 @@ class Link:
         """Returns the name of the next frame's table (None for an unknown optional kind), and its payload."""
         header = self._read(16)
         crc, kind, length = struct.unpack("<IB3xI4x", header)
-        require(length <= FRAME_BYTES_MAX, f"expected at most {FRAME_BYTES_MAX} bytes in a frame, found {length}")
+        require(length <= self.frame_bytes_max, f"expected at most {self.frame_bytes_max} bytes, found {length}")
         payload = self._read(length + -length % 8)[:length]
         require(crc == crc32c(header[4:] + payload), "a frame has a wrong checksum")
         require(kind in TABLES or kind >= 128, f"expected a frame for clients, found kind {kind}")

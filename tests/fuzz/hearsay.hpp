@@ -49,7 +49,7 @@ public:
                 return;
             }
             const auto message = codec::decode<codec::transfer_part>(frame.payload(), bounds_);
-            if (message.transfer == asked_ && part_.take(message.part, bounds_.object_bytes_max)) {
+            if (message.transfer == asked_ && part_.take(message.part)) {
                 if (is_believed) {
                     said_.push_back({told, part_.type(), part_.key(), {}});
                     said_.back().bytes.assign(part_.bytes().begin(), part_.bytes().end());

@@ -582,12 +582,9 @@ codec::frame likely_greeting(std::minstd_rand& random) {
     default: {
         codec::welcome mine;
         mine.software = options.software;
-        mine.frame_bytes_max = bounds.frame_bytes_max;
+        mine.frames = options.frames;
         mine.window_bytes = options.window_bytes;
         mine.types = options.types;
-        mine.entries_max = bounds.entries_max;
-        mine.key_bytes_max = bounds.key_bytes_max;
-        mine.object_bytes_max = bounds.object_bytes_max;
         return codec::encode(mine);
     }
     }

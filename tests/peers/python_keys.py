@@ -90,8 +90,9 @@ def operations_act_like_commands(client, redis):
 
 
 def a_large_key_arrives_and_is_repaired_in_parts(client, redis, random):
-    value = random.randbytes(FRAME_BYTES_MAX + 1000)
-    client.update(RedisValue, b"large", "set", value)
+    value = random.randbytes(FRAME_BYTES_MAX // 2 + 1000).hex().encode()
+    redis("SET", "large", value.decode())
+    expect_same_keys(client, redis)
     expect(client.read(RedisValue, b"large") == value, "expected the large value in the copy")
     client.store(client.tree.name(type_id(RedisValue), b"large"))
     expect(client.repair() == 1 and client.read(RedisValue, b"large") == value, "expected the large value again")

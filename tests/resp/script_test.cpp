@@ -389,17 +389,16 @@ BOOST_AUTO_TEST_CASE(locks_and_overwrites_need_one_of_two_flags) {
     lenient.expect_error("redis.call('flushall')", "not allowed");
 }
 
-BOOST_AUTO_TEST_CASE(changes_are_sent_between_scripts_and_never_within_one) {
+BOOST_AUTO_TEST_CASE(only_the_single_writes_of_a_script_are_limited_and_none_is_sent_before_it_ends) {
     scripted peer;
-    peer.objects.set_delta_bytes_max(16'000);
-    peer.run.reserve_delta(16'000, "ERR");
+    peer.objects.limit_values(16'000);
     peer({"MULTI"});
     peer.eval(start_at_zero);
     peer.eval(start_at_zero);
     BOOST_TEST(peer({"EXEC"}) == "*2\r\n:1\r\n:2\r\n");
-    BOOST_TEST(peer.around.marks == 1U);
-    peer.expect_error("for i = 1, 100 do redis.call('sadd', 's', i) end", "writes too much");
-    BOOST_TEST(peer.around.marks == 1U);
+    BOOST_TEST(peer.eval("for i = 1, 100 do redis.call('sadd', 's', i) end return 1") == ":1\r\n");
+    peer.expect_error("redis.call('sadd', 's', string.rep('x', 16001))", "expected a write of at most 16000");
+    BOOST_TEST(peer.around.marks == 0U);
     BOOST_TEST(peer.eval(start_at_zero) == ":3\r\n");
 }
 

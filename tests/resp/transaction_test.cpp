@@ -163,9 +163,9 @@ BOOST_AUTO_TEST_CASE(database_one_flushes_zero) {
     BOOST_TEST(run({"EXISTS", "a"}) == ":1\r\n");
 }
 
-BOOST_AUTO_TEST_CASE(writes_and_blocks_that_are_too_large_for_a_member_are_refused) {
+BOOST_AUTO_TEST_CASE(writes_and_blocks_that_are_too_large_are_refused) {
     bench run;
-    run.objects.set_delta_bytes_max(4096);
+    run.objects.limit_values(4096);
     const std::string part(2500, 'x');
     const std::string refused = "-ERR expected a write of at most 4096 bytes";
     BOOST_TEST(run({"SET", "a", part + part}).starts_with(refused));
@@ -175,11 +175,9 @@ BOOST_AUTO_TEST_CASE(writes_and_blocks_that_are_too_large_for_a_member_are_refus
     BOOST_TEST(run({"HSET", "a", "g", part}) == queued);
     BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT expected a write of at most 4096 bytes"));
     BOOST_TEST(run({"EXISTS", "a"}) == ":0\r\n");
-    // Separate commands succeed, since the first change is sent before the second is made.
+    // Separate commands succeed, although their changes add up.
     BOOST_TEST(run({"HSET", "a", "f", part}) == ":1\r\n");
-    BOOST_TEST(run.around.marks == 0U);
     BOOST_TEST(run({"HSET", "a", "g", part}) == ":1\r\n");
-    BOOST_TEST(run.around.marks == 1U);
     BOOST_TEST(run({"MSET", "b", part, "c", part}) == ok);
     BOOST_TEST(run({"APPEND", "b", part}).starts_with(refused));
 }

@@ -129,8 +129,7 @@ private:
         made.options = scenario_options("presence", node_id(index + 1));
         made.options.life.handover_max = 100ms;
         made.options.tuning.loading.links_max_beside_open = 500ms;
-        made.options.tuning.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
-        made.options.admits_restrictive_nodes = true;
+        made.options.tuning.delta.frames.frame_bytes_max = frame_bytes_;
         made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
         made.makes_entries = random_.below(3) == 0;
         const std::size_t parent = random_.below(2) == 0 ? index - 1 : random_.below(index);
@@ -397,6 +396,7 @@ private:
     net::sim::random_source random_;
     const bool is_full_mesh_;
     const bool has_faults_;
+    const std::uint32_t frame_bytes_ = random_.below(2) == 0 ? 8192 : 65536;
     std::deque<presence_machine> machines_;
     /// A machine that certainly has entries.
     presence_machine* owner_ = nullptr;

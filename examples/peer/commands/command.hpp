@@ -125,8 +125,8 @@ struct call : basic_call {
     /// Returns a number that differs for each command, as a seed for random choices.
     [[nodiscard]] std::uint64_t next_sample() const noexcept { return owner.next_sample(); }
 
-    /// Makes room for a write whose size cannot be told from the request, or refuses it.
-    void reserve_copy(std::size_t bytes) const { owner.reserve_delta(bytes, "ERR", !client.runs_block); }
+    /// Refuses a write that is too large, if its size cannot be told from the request.
+    void expect_writable_size(std::size_t bytes) const { owner.expect_writable_size(bytes, "ERR"); }
 
     // --- Times, in milliseconds. Deadlines refer to the clock of the keys, and Unix times to that of the clients.
 

@@ -722,19 +722,12 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
     return bytes + change_overhead;
 }
 
-void executor::reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send) {
-    const std::uint64_t limit = keys_->delta_bytes_max();
-    if (bytes > limit) [[unlikely]] {
-        refuse(fmt::format(
-            "{} expected a write of at most {} bytes (the lowest object_bytes_max of all members), found "
-            "about {}: write less at once, or upgrade or forget the member with that limit",
-            code, limit, bytes));
-    }
-    reserved_bytes_ += bytes;
-    if (reserved_bytes_ > limit && may_send) [[unlikely]] {
-        // The unsent changes of a key are joined, so small writes could add up to one that is too large.
-        static_cast<void>(peers_.mark());
-        reserved_bytes_ = bytes;
+void executor::expect_writable_size(std::uint64_t bytes, std::string_view code) const {
+    if (const std::uint64_t limit = keys_->write_bytes_max(); bytes > limit) [[unlikely]] {
+        refuse(
+            fmt::format("{} expected a write of at most {} bytes (object_bytes_max), found about {}: write "
+                        "less at once",
+                        code, limit, bytes));
     }
 }
 
@@ -764,8 +757,8 @@ outcome executor::run(client_state& client, const command& what, std::span<const
     const std::size_t begin = reply.size();
     return reply_from(what, begin, reply, [&] {
         client.last = &what;
-        if (what.has(command_flag::deny_oom) && !client.runs_block) {
-            reserve_delta(estimate_delta(what, request), "ERR");
+        if (what.has(command_flag::deny_oom)) {
+            expect_writable_size(estimate_delta(what, request), "ERR");
         }
         if (what.has(command_flag::write) && what.last_key == 1) {
             // A removal or renewal would ignore a hidden key, which may then reappear unchanged.
@@ -844,24 +837,8 @@ key_kind executor::admit_scripted(client_state& client, const command& what,
     return keys;
 }
 
-void executor::make_room_for_script() {
-    if (reserved_bytes_ > keys_->delta_bytes_max() / 4) {
-        static_cast<void>(peers_.mark());
-        reserved_bytes_ = 0;
-    }
-}
-
 void executor::run_scripted(client_state& client, const command& what,
                             std::span<const std::string_view> request, reply_writer& reply) {
-    if (const std::uint64_t bytes = estimate_delta(what, request); bytes > 0) {
-        if (reserved_bytes_ + bytes > keys_->delta_bytes_max()) {
-            refuse(
-                fmt::format("ERR the script writes too much: its changes must fit into {} bytes (the lowest "
-                            "object_bytes_max of all members)",
-                            keys_->delta_bytes_max()));
-        }
-        reserved_bytes_ += bytes;
-    }
     stats_.count_call(what);
     for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
         step = resume(client, reply);
@@ -938,12 +915,10 @@ void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_w
     if (wanted.commands.empty()) {
         return;
     }
-    const scope_guard restore(
-        [this, ordinary = std::exchange(keys_, &shard), reserved = std::exchange(reserved_bytes_, 0)] {
-            keys_ = ordinary;
-            reserved_bytes_ = reserved;
-            shard_tag_.reset();
-        });
+    const scope_guard restore([this, ordinary = std::exchange(keys_, &shard)] {
+        keys_ = ordinary;
+        shard_tag_.reset();
+    });
     client_state caller;
     caller.protocol = wanted.protocol;
     try {

@@ -301,10 +301,7 @@ public:
     [[nodiscard]] key_kind admit_scripted(client_state& client, const command& what,
                                           std::span<const std::string_view> request, bool allows_oom);
 
-    /// Sends earlier changes if they leave little room. The changes of a script cannot be sent before it ends.
-    void make_room_for_script();
-
-    /// Runs an admitted request on ordinary keys without pausing. Throws command_error if the script writes too much.
+    /// Runs an admitted request on ordinary keys without pausing.
     void run_scripted(client_state& client, const command& what, std::span<const std::string_view> request,
                       reply_writer& reply);
 
@@ -363,10 +360,9 @@ public:
     [[nodiscard]] std::uint64_t estimate_delta(const command& what,
                                                std::span<const std::string_view> request) const;
 
-    /// Makes room for a change of this size, by sending earlier changes if necessary. Throws command_error with the
-    /// error code `code` if the change is larger than a peer accepts.
-    /// `may_send` is false in a block, whose changes must be sent together.
-    void reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send = true);
+    /// Throws command_error with the error code `code` if a write is too large. The store would refuse only the large
+    /// value itself, after the command has made its other changes.
+    void expect_writable_size(std::uint64_t bytes, std::string_view code) const;
 
 private:
     /// Returns the command that a request names. Throws command_error if there is none, or if the number of
@@ -400,8 +396,6 @@ private:
     cluster& peers_;
     replication::update_log& updates_;
     const executor_options options_;
-    /// The sum of the estimates since reserve_delta() last sent the pending changes.
-    std::uint64_t reserved_bytes_ = 0;
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t samples_ = 0;

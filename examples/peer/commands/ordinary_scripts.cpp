@@ -115,9 +115,6 @@ void run_eval(call& c) {
         c.client.sent_scripts != nullptr
             ? find_sent_script(c.owner, *c.client.sent_scripts, c.arguments, budget)
             : find_script(c.owner, c.arguments, budget);
-    if (!c.client.runs_block) {
-        c.owner.make_room_for_script();
-    }
     ordinary_host host(c.owner, c.client);
     const std::size_t begin = c.reply.size();
     run_script(c.owner, c.client, *code, c.arguments, host, c.reply, budget);

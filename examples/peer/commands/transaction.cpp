@@ -109,13 +109,9 @@ void run_exec(call& c) {
     }
     std::uint64_t bytes = 0;
     block->for_each([&](std::span<const std::string_view> request) {
-        const command& what = *find_command(request[0]);
-        bytes += c.owner.estimate_delta(what, request);
-        if (what.handler == run_eval) {
-            c.owner.make_room_for_script();
-        }
+        bytes += c.owner.estimate_delta(*find_command(request[0]), request);
     });
-    c.owner.reserve_delta(bytes, "EXECABORT");
+    c.owner.expect_writable_size(bytes, "EXECABORT");
     c.reply.array(block->size());
     c.client.block_budget = {};
     c.client.runs_block = true;

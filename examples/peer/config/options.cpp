@@ -319,10 +319,9 @@ parsed_options parse_options(int argc, char** argv) {
         "The id of a member of the cluster; repeat this option for each member, including this node. By "
         "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it",
         node_id_format);
-    app.add_flag(
-        "--admit-restrictive-nodes", made.admits_restrictive_nodes,
-        "Admit new nodes that lack a type or have lower limits, although they restrict the writes of "
-        "all peers");
+    app.add_flag("--admit-restrictive-nodes", made.admits_restrictive_nodes,
+                 "Admit new nodes that lack a type, although they restrict the writes of "
+                 "all peers");
     app.add_flag("--lenient-start", made.starts_leniently,
                  "Serve clients after 10 s even without data and without an answer of the other peers. Keys "
                  "may then seem to be missing");

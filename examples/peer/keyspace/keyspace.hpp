@@ -107,8 +107,8 @@ public:
         return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
     }
 
-    /// The size of the largest change of one key that all peers accept, in bytes.
-    [[nodiscard]] std::uint64_t delta_bytes_max() const noexcept { return objects_.delta_bytes_max(); }
+    /// The size of the largest command or block that may write, in bytes.
+    [[nodiscard]] std::uint64_t write_bytes_max() const noexcept { return objects_.value_limit().bytes_max; }
 
     /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
     void keep_together() noexcept { objects_.keep_together(); }

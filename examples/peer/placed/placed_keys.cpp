@@ -71,7 +71,7 @@ replication::operation_effect placed_keys::carry_out(const replication::operatio
     const raft_request wanted = raft_request::decode(input.argument);
     keyspace& keys = keys_of(*input.companion);
     // The peer of the client accepts no larger result.
-    reply_writer reply(wanted.protocol, keys.delta_bytes_max());
+    reply_writer reply(wanted.protocol, keys.write_bytes_max());
     run_->run_on_shard(keys, wanted, reply);
     const std::span<const std::byte> bytes = std::as_bytes(std::span(reply.bytes()));
     // A write without effect may rely on an earlier one that is not on disk yet.

@@ -38,7 +38,6 @@ public:
     std::memcpy(&who.self.incarnation, random.data(), random.size());
     who.cluster = options.cluster;
     who.secret = options.secret;
-    who.frames = options.frames;
     who.compressions = 0;
     who.software = "phoenix admin client";
     who.security = options.security;
@@ -84,7 +83,7 @@ const crdt::replica_id& admin_client::node() const noexcept {
 }
 
 const codec::limits& admin_client::limits() const noexcept {
-    return connection_->who.frames;
+    return connection_->node.frames;
 }
 
 net::task<> admin_client::connect(net::endpoint where) {
@@ -137,10 +136,10 @@ net::task<codec::frame> admin_client::next_answer(codec::frame_kind expected) {
             co_return frame;
         }
         if (frame.kind() == codec::frame_kind::bye) {
-            throw session_closed(codec::decode<codec::bye>(frame.payload(), connection_->who.frames));
+            throw session_closed(codec::decode<codec::bye>(frame.payload(), connection_->node.frames));
         }
         if (frame.kind() == codec::frame_kind::ping) {
-            const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->who.frames);
+            const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->node.frames);
             const codec::frame answer = codec::encode(codec::pong{ping.token});
             co_await frames.write(answer);
         }

@@ -28,8 +28,8 @@ struct session_options : link_options, serving_options, session_tuning {
 };
 
 struct delta_options : slow_peer_options, delta_tuning {
-    /// Returns `bounds` with `frame_bytes_max` lowered to at most `filled_frame_bytes`.
-    [[nodiscard]] codec::limits filled(const codec::limits& bounds) const noexcept;
+    /// Returns `frames`, with `frame_bytes_max` lowered to at most `filled_frame_bytes`.
+    [[nodiscard]] codec::limits filled() const noexcept;
 
     /// Returns the size of the batches and transfer frames that can be in flight on one link (protocol::bulk_window).
     [[nodiscard]] std::uint64_t bulk_window() const noexcept;

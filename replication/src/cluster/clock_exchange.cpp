@@ -425,8 +425,7 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
     clock_vote own = own_vote(now);
     own.ahead = is_provisional() ? own.ahead : microseconds(0);
     std::vector readings{to_reading(cluster_->members().self(), own, at(now))};
-    const std::size_t rows_max = codec::clock_readings::rows_max(
-        cluster_->members().limits_for(link.peer.node, frames_).frame_bytes_max);
+    const std::size_t rows_max = codec::clock_readings::rows_max(frames_.frame_bytes_max);
     for (const auto& [node, vote] : votes) {
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
         const bool is_peer_closer =

@@ -28,16 +28,6 @@ constexpr std::uint64_t listing_step_max = 1U << 16U;
            (row.standing.step != 0 ? 2 : 0);
 }
 
-/// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
-[[nodiscard]] codec::limits limits_of(const codec::member& row) noexcept {
-    codec::limits all;
-    all.object_bytes_max = row.object_bytes_max != 0 ? row.object_bytes_max : all.object_bytes_max;
-    all.frame_bytes_max = row.frame_bytes_max != 0 ? row.frame_bytes_max : all.frame_bytes_max;
-    all.entries_max = row.entries_max != 0 ? row.entries_max : all.entries_max;
-    all.key_bytes_max = row.key_bytes_max != 0 ? row.key_bytes_max : all.key_bytes_max;
-    return all;
-}
-
 /// Returns the size of the union of two ascending lists.
 [[nodiscard]] std::size_t joined_size(const std::vector<std::uint64_t>& a,
                                       const std::vector<std::uint64_t>& b) {
@@ -79,7 +69,6 @@ void member_exchange::exclude(node_id node) {
 void member_exchange::check_rows(std::span<const codec::member> rows) const {
     std::size_t nodes = members_.rows().size();
     for (const codec::member& each : rows) {
-        limits_of(each).validate();
         if (each.incarnation > number_max || each.listing > number_max) {
             throw_error(errc::protocol_violation,
                         fmt::format("adding node {} to the members: expected numbers of at most {}, found "
@@ -204,9 +193,8 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     };
     if (known != members_.rows().end() && known->second.incarnation == row.incarnation &&
         (row.node == members_.self() || std::ranges::any_of(links_, is_described))) {
-        // The process has announced its types and limits itself.
+        // The process has announced its types itself.
         row.types.clear();
-        row.object_bytes_max = row.frame_bytes_max = row.entries_max = row.key_bytes_max = 0;
         if (row.node != from.node) {
             row.skipped.clear();
             row.marks.clear();
@@ -215,7 +203,6 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
 }
 
 void member_exchange::restore(const codec::member& row) {
-    limits_of(row).validate();
     // The clock may be wrong at a start, so the limit for incarnations is the highest of any time.
     if (row.incarnation > incarnation_max_at(number_max) || row.listing > number_max / 2) {
         throw_error(errc::protocol_violation,
@@ -298,7 +285,7 @@ void member_exchange::send_changes(link_id link, link_state& to, protocol_output
 
 void member_exchange::send_formats(link_id link, link_state& to, protocol_output& out) {
     const format_catalog& formats = members_.formats();
-    const std::size_t bytes_max = members_.limits_for(to.node, frames_).frame_bytes_max / 2;
+    const std::size_t bytes_max = frames_.frame_bytes_max / 2;
     codec::members page;
     std::size_t used = 0;
     for (codec::data_format& each : formats.rows()) {

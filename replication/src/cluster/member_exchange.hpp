@@ -77,8 +77,7 @@ private:
     void serve(link_id link, link_state& to, protocol_output& out);
     void send_changes(link_id link, link_state& to, protocol_output& out);
     void send_formats(link_id link, link_state& to, protocol_output& out);
-    /// Checks rows from a peer. A wrong limit could stop all writes, since all members write within the lowest limits.
-    /// Throws std::system_error.
+    /// Checks rows from a peer. Throws std::system_error.
     void check_rows(std::span<const codec::member> rows) const;
     /// Removes the claims of a received row that this node knows better, or does not accept at once.
     void discount(link_state& from, codec::member& row) const;

@@ -53,11 +53,6 @@ void join(codec::member& known, const codec::member& row) {
         merge_into(known.types, row.types);
         merge_into(known.skipped, row.skipped);
         merge_into(known.marks, row.marks);
-        // Known limits of one process differ only by a relay's mistake. One that is too low would stop writes.
-        known.object_bytes_max = std::max(known.object_bytes_max, row.object_bytes_max);
-        known.frame_bytes_max = std::max(known.frame_bytes_max, row.frame_bytes_max);
-        known.entries_max = std::max(known.entries_max, row.entries_max);
-        known.key_bytes_max = std::max(known.key_bytes_max, row.key_bytes_max);
     }
     std::tie(known.listing, known.is_dismissed) = listing;
     known.uncovered = std::move(uncovered);
@@ -308,21 +303,6 @@ std::uint64_t member_list::view_of(const std::vector<node_id>& nodes) const noex
         add(row != rows_.end() ? row->second.listing : 0);
     }
     return hash | 1;
-}
-
-codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {
-    codec::limits lowest = own;
-    for (const auto& [node, row] : rows_) {
-        if (is_listed(node)) {
-            lowest = lowered(lowest, row);
-        }
-    }
-    return lowest;
-}
-
-codec::limits member_list::limits_for(node_id node, const codec::limits& own) const noexcept {
-    const auto found = rows_.find(node);
-    return found != rows_.end() ? lowered(own, found->second) : own;
 }
 
 bool member_list::may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept {

@@ -1,11 +1,11 @@
-// The members of the cluster, and the object types and limits that each of them supports.
+// The members of the cluster, and the object types that each of them supports.
 //
 //   member_list members(self, {});                  // every node ever heard of, until it is forgotten
 //   members.merge(row);                             // from a peer
 //   if (const node_id node = members.find_without(type)) { ... }      // `node` does not know the type yet
 //
-// New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
-// whose types are unknown is assumed to support all types, and the same holds for limits.
+// New types are used only once every listed node supports them, whether it is linked or not. A node
+// whose types are unknown is assumed to support all types.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
 // equal lists. A long absence alone never removes a node. Once a Raft-managed list (list_exchange.hpp) is adopted, it
@@ -14,7 +14,6 @@
 
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/codec/detail/member_messages.hpp>
-#include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include "base/batch_vector.hpp"
@@ -115,12 +114,6 @@ public:
 
     /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
-
-    /// Returns `own`, lowered to the limits of all listed nodes.
-    [[nodiscard]] codec::limits lowest_limits(const codec::limits& own) const noexcept;
-
-    /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
-    [[nodiscard]] codec::limits limits_for(node_id node, const codec::limits& own) const noexcept;
 
     /// False if the types of `sender` are known, and no node has announced or skipped this type.
     [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;

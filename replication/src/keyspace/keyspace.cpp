@@ -64,11 +64,11 @@ result<acknowledgements> result_in(const codec::keyspace_reply& reply, node_id s
     return request.keyspace + request.shard;
 }
 
-/// Makes the token also name what a request has written or read. Returns false if the reply has no token.
-[[nodiscard]] bool extend_token(causal_token& token, const codec::keyspace_request& request,
-                                const codec::keyspace_reply& reply) {
+/// Makes the token also name what a request has written or read.
+void extend_token(causal_token& token, const codec::keyspace_request& request,
+                  const codec::keyspace_reply& reply) {
     if (reply.token.empty()) {
-        return false;
+        return;
     }
     causal_token issued = causal_token::parse(reply.token);
     // The replica had reached the part that was sent, but a concurrent request may have changed it since.
@@ -77,7 +77,6 @@ result<acknowledgements> result_in(const codec::keyspace_reply& reply, node_id s
         issued.merge(present);
     }
     token.set_part(token_part_of(request), issued);
-    return true;
 }
 
 /// Completes a request, and has it carried out.
@@ -110,9 +109,8 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
     result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
-    if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
-        met = result<>::unconfirmed(errc::limit_exceeded,
-                                    "the replica has a withheld change, which no token can name");
+    if (extras.token != nullptr && has_key) {
+        extend_token(*extras.token, request, reply);
     }
     keyspace_counters& counted = space.counters();
     if (!request.is_read()) {

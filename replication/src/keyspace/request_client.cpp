@@ -208,10 +208,6 @@ net::task<codec::keyspace_reply> request_client::download(link_id link,
                                                           const codec::keyspace_request& request,
                                                           codec::keyspace_reply reply,
                                                           net::monotonic_time deadline) {
-    if (reply.remaining > shared_.node.shard.delta.frames.object_bytes_max) {
-        co_return failure_reply(request.is_read() ? reply_status::refused : reply_status::failed,
-                                errc::limit_exceeded, "the result exceeds frames.object_bytes_max");
-    }
     codec::keyspace_request next{.keyspace = request.keyspace,
                                  .action = codec::keyspace_action::download,
                                  .transfer = request.transfer};

@@ -222,14 +222,8 @@ bool request_server::read(open_request& open, std::size_t& budget) {
 }
 
 void request_server::issue_token(open_request& open) {
-    if (open.token || open.request.token.empty()) {
-        return;
-    }
-    try {
+    if (!open.token && !open.request.token.empty()) {
         open.token = shard_.copy()->data().token().to_string();
-    } catch (const std::system_error&) {
-        // No token can name a withheld change. The caller reports that the token is missing.
-        open.token.emplace();
     }
 }
 

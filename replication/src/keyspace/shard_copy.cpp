@@ -13,6 +13,9 @@
 
 namespace phoenix::replication::detail {
 
+static_assert(outer_frame_overhead >= codec::keyspace_envelope::overhead_bytes);
+static_assert(outer_frame_overhead >= shard_inspection::overhead_bytes);
+
 shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
     placed_->set_host(&host);
@@ -87,15 +90,8 @@ bool shard_copy::is_incomplete() const noexcept {
 void shard_copy::open_channel(net::monotonic_time now, link_id link, const codec::channel_address& address,
                               std::uint64_t incarnation) {
     link_peer peer = space_.shared.links.at(link);
-    const codec::member& process = space_.shared.links.at(link).capabilities;
     peer.replica.incarnation = incarnation;
-    peer.capabilities = {.node = peer.replica.node,
-                         .incarnation = incarnation,
-                         .object_bytes_max = process.object_bytes_max,
-                         .frame_bytes_max = inner_frame_bytes(process.frame_bytes_max),
-                         .entries_max = process.entries_max,
-                         .key_bytes_max = process.key_bytes_max,
-                         .types = process.types};
+    peer.capabilities.incarnation = incarnation;
     const link_id id{++channels_opened_};
     channels_.emplace(link, channel{id, address, peer.replica});
     try {
@@ -153,13 +149,8 @@ void shard_copy::receive(net::monotonic_time now, link_id link, const codec::key
 
 void shard_copy::inspect(net::monotonic_time now, call_id call, const codec::frame& request) {
     if (!inspectors_.contains(call.link)) {
-        const codec::limits& bounds = space_.shared.calls->limits_for(call.link);
         link_peer peer;
         peer.replica.node = node_id(codec::admin_node);
-        peer.capabilities = {.object_bytes_max = bounds.object_bytes_max,
-                             .frame_bytes_max = bounds.frame_bytes_max - shard_inspection::overhead_bytes,
-                             .entries_max = bounds.entries_max,
-                             .key_bytes_max = bounds.key_bytes_max};
         const link_id id{++channels_opened_};
         inspectors_.emplace(call.link, inspector{id});
         data_.repairs().link_up(now, id, peer);
@@ -280,13 +271,12 @@ void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produc
 
 void shard_copy::send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const {
     const delta_options& node = space_.shared.node.shard.delta;
-    const codec::limits bounds = lowered(node.frames, space_.shared.links.at(link).capabilities);
-    const std::size_t filled = node.filled(bounds).frame_bytes_max;
+    const std::size_t filled = node.filled().frame_bytes_max;
     std::vector<codec::frame> frames;
     std::size_t bytes = codec::keyspace_envelope::table_bytes;
     const auto flush = [&] {
         if (!frames.empty()) {
-            space_.shared.out.send(link, codec::encode_envelope(to.address, frames, bounds));
+            space_.shared.out.send(link, codec::encode_envelope(to.address, frames, node.frames));
         }
         frames.clear();
         bytes = codec::keyspace_envelope::table_bytes;

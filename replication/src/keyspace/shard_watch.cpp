@@ -14,8 +14,7 @@
 namespace phoenix::replication::detail {
 
 shard_watch::shard_watch(const context& given, std::uint32_t shard)
-    : context_(given), shared_(given.space.shared()), shard_(shard),
-      reader_(shared_.node.shard.delta.frames) {}
+    : context_(given), shared_(given.space.shared()), shard_(shard) {}
 
 shard_watch::~shard_watch() {
     close();

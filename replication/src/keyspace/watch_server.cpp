@@ -58,9 +58,8 @@ void watch_server::open(net::monotonic_time now, link_id link, const codec::keys
     if (source == nullptr) {
         source_ = source = std::make_shared<copy_source>(data_.objects(), shared_.options.log_bytes_max);
     }
-    codec::limits bounds = shared_.calls->limits_for(link);
-    bounds.frame_bytes_max =
-        std::min(bounds.frame_bytes_max, shared_.node.shard.delta.frames.frame_bytes_max) / 2;
+    codec::limits bounds = shared_.node.shard.delta.frames;
+    bounds.frame_bytes_max /= 2;
     watchers_.erase(link);
     watchers_.emplace(link, watcher{request.target, copy_stream(std::move(source), bounds), data_.self(),
                                     causal_token::parse(request.token),
@@ -132,13 +131,8 @@ void watch_server::answer(net::monotonic_time now, watcher& each, codec::keyspac
 }
 
 std::string watch_server::token_for(link_id link) {
-    try {
-        std::string token = data_.token().to_string();
-        return token.size() <= shared_.calls->limits_for(link).frame_bytes_max / 4 ? token : std::string();
-    } catch (const std::system_error&) {
-        // No token can name a withheld change, so the node keeps its previous token.
-        return {};
-    }
+    std::string token = data_.token().to_string();
+    return token.size() <= shared_.calls->limits_for(link).frame_bytes_max / 4 ? token : std::string();
 }
 
 } // namespace phoenix::replication::detail

@@ -706,16 +706,14 @@ bool node_impl::is_established() const noexcept {
 codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) const {
     using codec::admission_terms;
     const member_list& members = list_;
-    const codec::limits lowest = members.lowest_limits(shard_.delta().options().frames);
     admission_terms terms;
-    terms.shared = {types_.ids(), lowest.object_bytes_max, lowest.frame_bytes_max, lowest.entries_max,
-                    lowest.key_bytes_max};
-    std::erase_if(terms.shared.types, [&](std::uint64_t id) { return members.find_without(id) != 0; });
+    terms.shared_types = types_.ids();
+    std::erase_if(terms.shared_types, [&](std::uint64_t id) { return members.find_without(id) != 0; });
 
     const auto row = members.rows().find(node);
     terms.first_incarnation = members.rows().at(self().node).first_incarnation;
     terms.receiver_ban = row != members.rows().end() ? row->second.ban : 0;
-    const bool is_known = row != members.rows().end() && row->second.frame_bytes_max != 0;
+    const bool is_known = row != members.rows().end() && !row->second.types.empty();
     const bool is_member = members.is_listed(node) && (is_known || !members.configured().empty());
     const bool is_dialer = side == handshake::side::dialer;
     const bool is_blank = members.rows().size() <= 1 && shard_.objects().size() == 0;
@@ -731,7 +729,7 @@ codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) 
     terms.flags |= is_member ? 0 : admission_terms::checks_receiver;
     for (const auto& type : types_.all()) {
         const std::uint64_t id = shard_.objects().version_of(*type);
-        if (std::ranges::binary_search(terms.shared.types, id)) {
+        if (std::ranges::binary_search(terms.shared_types, id)) {
             terms.written_types.push_back(id);
         }
     }
@@ -1044,9 +1042,7 @@ shard_settings node_impl::shard_settings_of(const node_options& options) {
 
 cluster_lag node_impl::lag() {
     const auto lag_of = [this](shard& data) {
-        const std::size_t unbatched =
-            data.objects().pending() + (data.delta().has_unsendable_changes() ? 1 : 0);
-        return lag_of_cluster(loop_.now(), data.delta(), unbatched, data.repairs().status());
+        return lag_of_cluster(loop_.now(), data.delta(), data.objects().pending(), data.repairs().status());
     };
     cluster_lag all = lag_of(shard_);
     for_each_copy([&](shard& copy) { add_lag(lag_of(copy), all); });

@@ -14,8 +14,6 @@ std::string_view to_string(lag_reason reason) noexcept {
         return "pacing";
     case lag_reason::receiving_transfer:
         return "receiving_transfer";
-    case lag_reason::change_too_large:
-        return "change_too_large";
     case lag_reason::window_full:
         return "window_full";
     case lag_reason::socket_full:

@@ -10,12 +10,8 @@
 
 namespace phoenix::replication::detail {
 
-std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
-    return outer - std::min(outer, codec::keyspace_envelope::overhead_bytes);
-}
-
 delta_options placed_delta_options(delta_options node, std::size_t log_bytes_max) noexcept {
-    node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
+    node.frames.frame_bytes_max -= std::min(node.frames.frame_bytes_max, outer_frame_overhead);
     node.buffer_bytes_max = std::max<std::size_t>(log_bytes_max, node.frames.frame_bytes_max);
     // A new replica should get each object once, rather than the history of its changes. So the log keeps only enough
     // acknowledged batches for a peer that was a moment behind when its channel opened.

@@ -20,8 +20,8 @@ namespace phoenix::replication::detail {
 
 class placed_shards;
 
-/// Returns the size limit for the frames inside an envelope.
-[[nodiscard]] std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept;
+/// The room that the frames of a placed shard leave for an envelope, or for a reply to an admin client, in bytes.
+inline constexpr std::uint32_t outer_frame_overhead = 144;
 
 /// Returns the options of a placed shard's replicator, given those of the node.
 [[nodiscard]] delta_options placed_delta_options(delta_options node, std::size_t log_bytes_max) noexcept;

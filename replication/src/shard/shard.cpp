@@ -171,10 +171,10 @@ void shard::log_skipped_types(const crdt::replica_id& sender) {
         if (!std::ranges::binary_search(announced, type)) {
             const object_type* const known = objects_.types().find(type);
             log(net::log_level::warning, "type_skipped",
-                fmt::format("skipped data from node {}{}: give this node the types and limits of its peers",
+                fmt::format("skipped data from node {}{}: give this node the types of its peers",
                             to_string(sender),
                             known != nullptr ? " of type " + quote_key(known->name()) +
-                                                   ", which exceeds this node's limits or version"
+                                                   ", which this node's version cannot hold"
                                              : " of the unknown type " + type_to_string(type)),
                 {{"node", self().node}, {"peer", sender.node}, {"type", type}});
         }
@@ -192,9 +192,6 @@ void shard::members_changed() {
     objects_.set_mixed_types([&](const object_type& type) {
         return !members.hash_alike(format_catalog::name_of_type(type.name()));
     });
-    const codec::limits lowest = members.lowest_limits(delta_.options().frames);
-    objects_.limit_keys(lowest.key_bytes_max);
-    objects_.set_delta_bytes_max(lowest.object_bytes_max);
     gc_.members_changed();
 }
 
@@ -342,17 +339,6 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
-    if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
-        log(net::log_level::warning, "undelivered_too_large",
-            "stopping with changes that are larger than a member accepts: they may be lost with this node",
-            {{"node", self().node}});
-    }
-    if (delta_.has_truncated_changes()) {
-        log(net::log_level::warning, "undelivered_version",
-            "stopping with changes that the previous version of their type cannot express: they may be "
-            "lost with this node",
-            {{"node", self().node}});
-    }
     is_over_.set();
 }
 
@@ -457,14 +443,9 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
 }
 
 void shard::publish_capabilities() {
-    const codec::limits& accepted = delta_.options().frames;
     skipped_types_ = objects_.skipped_types().size();
     members_.merge({.node = self().node,
                     .incarnation = self().incarnation,
-                    .object_bytes_max = accepted.object_bytes_max,
-                    .frame_bytes_max = accepted.frame_bytes_max,
-                    .entries_max = accepted.entries_max,
-                    .key_bytes_max = accepted.key_bytes_max,
                     .types = objects_.types().ids(),
                     .skipped = objects_.skipped_types(),
                     .marks = members_.list().is_cluster() ? members_.list().formats().marks()
@@ -495,8 +476,7 @@ std::optional<batch_vector> shard::refuse_writes() {
         return std::nullopt;
     }
     delta_.close_batch(loop_.now());
-    if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_withheld_changes() ||
-        delta_.has_unpublished_state()) {
+    if (!delta_.try_publish_leftovers(loop_.now())) {
         return std::nullopt;
     }
     work_.set();

@@ -309,7 +309,7 @@ private:
     life_cycle life_;
     /// Empty without context::log.
     std::optional<persistence> disk_;
-    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
+    barriers barriers_{self(), delta_.acks(), delta_.options().frames, delta_.options().acks};
     garbage_collector gc_;
     const std::unique_ptr<write_tracing> tracing_;
     notifier subscribers_;

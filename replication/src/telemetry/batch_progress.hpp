@@ -5,9 +5,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/protocol.hpp>
 
-#include <cstddef>
 #include <cstdint>
-#include <set>
 
 namespace phoenix::replication {
 
@@ -16,10 +14,8 @@ class batch_listener {
 public:
     virtual ~batch_listener() = default;
 
-    /// Called once all local changes are in the batches of `self` up to number `last`. The exceptions are changes to
-    /// the objects whose indices are listed in `too_large`.
-    virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last,
-                              const std::set<std::size_t>& too_large) = 0;
+    /// Called once all local changes are in the batches of `self` up to number `last`.
+    virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last) = 0;
 
     /// Called just before the batches of `origin` from `first` to `last` are passed to `out` for this link.
     virtual void sending_batch(link_id link, const crdt::replica_id& origin, std::uint64_t first,

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 namespace phoenix::replication {
@@ -27,28 +28,12 @@ using codec::admission_terms;
            " in the version that all members have, found no such type";
 }
 
-/// Describes the first type or limit in which `offered` falls short of the judge's cluster; empty if there is none.
-[[nodiscard]] std::string find_shortfall(const codec::welcome& judge, const codec::capabilities& offered) {
+/// Describes the first type of the judge's cluster that `offered` lacks; empty if there is none.
+[[nodiscard]] std::string find_shortfall(const codec::welcome& judge,
+                                         const std::vector<std::uint64_t>& offered) {
     for (const std::uint64_t id : judge.terms.written_types) {
-        if (!std::ranges::binary_search(offered.types, id)) {
+        if (!std::ranges::binary_search(offered, id)) {
             return describe_missing_type(judge, id);
-        }
-    }
-
-    struct compared_limit {
-        std::string_view name;
-        std::uint64_t expected;
-        std::uint64_t found;
-    };
-
-    const codec::capabilities& shared = judge.terms.shared;
-    for (const compared_limit& each :
-         {compared_limit{"object_bytes_max", shared.object_bytes_max, offered.object_bytes_max},
-          compared_limit{"frame_bytes_max", shared.frame_bytes_max, offered.frame_bytes_max},
-          compared_limit{"entries_max", shared.entries_max, offered.entries_max},
-          compared_limit{"key_bytes_max", shared.key_bytes_max, offered.key_bytes_max}}) {
-        if (each.found != 0 && each.found < each.expected) {
-            return fmt::format("expected {} of at least {}, found {}", each.name, each.expected, each.found);
         }
     }
     return {};
@@ -79,23 +64,16 @@ using codec::admission_terms;
         // Even the id of a member does not admit it.
         return describe_missing_type(judge.welcome, terms.written_types.front());
     }
-    if (!terms.has(admission_terms::checks_receiver) || is_joining(judge, applicant.terms)) {
+    // As in the member list, a node that announces no types restricts none.
+    if (!terms.has(admission_terms::checks_receiver) || is_joining(judge, applicant.terms) || types.empty()) {
         return {};
     }
-    // As in the member list, a node that announces no types restricts none.
-    codec::capabilities offered{types.empty() ? terms.written_types : types, applicant.object_bytes_max,
-                                applicant.frame_bytes_max, applicant.entries_max, applicant.key_bytes_max};
-    std::string own = find_shortfall(judge.welcome, offered);
+    std::string own = find_shortfall(judge.welcome, types);
     // The member list of a former member may be out of date, so it is not judged.
-    if (!own.empty() || terms.has(admission_terms::knows_receiver) ||
-        applicant.terms.shared.frame_bytes_max == 0) {
+    if (!own.empty() || terms.has(admission_terms::knows_receiver)) {
         return own;
     }
-    offered = applicant.terms.shared;
-    if (types.empty()) {
-        offered.types = terms.written_types;
-    }
-    const std::string brought = find_shortfall(judge.welcome, offered);
+    const std::string brought = find_shortfall(judge.welcome, applicant.terms.shared_types);
     return brought.empty() ? brought : brought + " at one of the members that it brings along";
 }
 
@@ -113,10 +91,36 @@ std::string find_objection(const admission_party& judge, const admission_party& 
             ? "the nodes have no type in common, so check the address, or give the newcomer the "
               "cluster's types. To link them anyway, which stops all writes, " +
                   option + "both"
-            : "use the same types and limits (type_registry::add declares a type that "
+            : "use the same types (type_registry::add declares a type that "
               "a program does not open), or " +
                   option + name;
     return fmt::format("{} refuses node {}: {}: {}", name, applicant.node, restriction, advice);
+}
+
+std::string find_unequal_limit(const admission_party& first, const admission_party& second) {
+    const codec::limits& a = first.welcome.frames;
+    const codec::limits& b = second.welcome.frames;
+    const std::tuple<std::string_view, std::uint64_t, std::uint64_t> fields[] = {
+        {"frame_bytes_max", a.frame_bytes_max, b.frame_bytes_max},
+        {"entries_max", a.entries_max, b.entries_max},
+        {"key_bytes_max", a.key_bytes_max, b.key_bytes_max},
+        {"object_bytes_max", a.object_bytes_max, b.object_bytes_max},
+        {"vector_entries_max", a.vector_entries_max, b.vector_entries_max},
+        {"peers_max", a.peers_max, b.peers_max},
+        {"neighbours_max", a.neighbours_max, b.neighbours_max},
+        {"types_max", a.types_max, b.types_max},
+        {"name_bytes_max", a.name_bytes_max, b.name_bytes_max},
+        {"text_bytes_max", a.text_bytes_max, b.text_bytes_max},
+    };
+    for (const auto& [name, of_first, of_second] : fields) {
+        if (of_first != of_second) {
+            return fmt::format(
+                "tuning.delta.frames.{} is {} on node {}, and {} on node {}: give all members the "
+                "same limits. To change a limit, stop all members, and start them with the new one",
+                name, of_first, first.node, of_second, second.node);
+        }
+    }
+    return {};
 }
 
 } // namespace phoenix::replication

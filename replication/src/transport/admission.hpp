@@ -1,8 +1,8 @@
-// Decides whether two nodes may link although their types or limits differ.
+// Decides whether two nodes may link although their types differ, and compares their limits.
 //
 //   if (const std::string why = find_objection(first, second); !why.empty()) { ... }      // `first` refuses `second`
 //
-// All members write only the types that all of them know, within the lowest limits. A single newcomer could therefore
+// All members write only the types that all of them know. A single newcomer could therefore
 // stop the writes of a cluster. The verdict depends only on the two `welcome` frames, so both sides reach the same one,
 // and neither adds a refused peer to its member list. docs/reference/wire.md, "Admission", lists the rules.
 #pragma once
@@ -23,5 +23,9 @@ struct admission_party {
 
 /// Returns the reason for which `judge` refuses `applicant`; empty if there is none.
 [[nodiscard]] std::string find_objection(const admission_party& judge, const admission_party& applicant);
+
+/// Returns the first limit in which two members differ, with advice; empty if there is none. Batches are forwarded
+/// unchanged, so a member with a lower limit would close its links again and again.
+[[nodiscard]] std::string find_unequal_limit(const admission_party& first, const admission_party& second);
 
 } // namespace phoenix::replication

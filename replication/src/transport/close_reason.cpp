@@ -41,11 +41,13 @@ std::string to_string(close_reason reason) {
     case close_reason::too_many_admin_clients:
         return "too many admin clients";
     case close_reason::restrictive:
-        return "missing types or lower limits";
+        return "missing types";
     case close_reason::incompatible:
         return "incompatible releases";
     case close_reason::banned:
         return "removed for good";
+    case close_reason::unequal_limits:
+        return "unequal limits";
     }
     return "unknown reason";
 }

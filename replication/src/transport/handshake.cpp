@@ -220,14 +220,14 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.compression_window_bytes = theirs.compression_window_bytes;
     peer_.capabilities = {.node = peer_.replica.node,
                           .incarnation = peer_.replica.incarnation,
-                          .object_bytes_max = theirs.object_bytes_max,
-                          .frame_bytes_max = theirs.frame_bytes_max,
-                          .entries_max = theirs.entries_max,
-                          .key_bytes_max = theirs.key_bytes_max,
                           .types = std::move(theirs.type_ids)};
     if (peer_.replica.node == codec::client_node) {
         peer_.formats = std::move(theirs.formats);
     }
+    if (codec::is_admin_client(options_.self.node)) {
+        theirs.frames.validate();
+    }
+    peer_.frames = peer_.is_admin_client() ? options_.frames : theirs.frames;
     expected_ = expected::nothing;
     return {};
 }
@@ -250,6 +250,9 @@ void handshake::check_admission(const codec::welcome& theirs) {
     const codec::welcome mine = welcome();
     const admission_party local{options_.self.node, side_ == side::dialer, mine};
     const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
+    if (const std::string unequal = find_unequal_limit(local, remote); !unequal.empty()) {
+        throw handshake_refused(close_reason::unequal_limits, unequal);
+    }
     std::string objection = find_objection(local, remote);
     if (objection.empty()) {
         objection = find_objection(remote, local);
@@ -265,7 +268,7 @@ void handshake::check_admission(const codec::welcome& theirs) {
 codec::welcome handshake::welcome() const {
     codec::welcome mine;
     mine.software = options_.software;
-    mine.frame_bytes_max = options_.frames.frame_bytes_max;
+    mine.frames = options_.frames;
     mine.window_bytes = options_.window_bytes;
     mine.types = options_.types;
     mine.features = options_.accepts_traces ? codec::feature::tracing : 0;
@@ -276,9 +279,6 @@ codec::welcome handshake::welcome() const {
         }
     }
     std::ranges::sort(mine.type_ids);
-    mine.entries_max = options_.frames.entries_max;
-    mine.key_bytes_max = options_.frames.key_bytes_max;
-    mine.object_bytes_max = options_.frames.object_bytes_max;
     mine.compressions = options_.compressions;
     mine.compression_window_bytes = options_.compression_window_bytes;
     mine.terms = terms_;

@@ -82,6 +82,8 @@ struct session_peer {
     std::uint64_t features = 0;
     std::uint64_t window_bytes = 0;
     codec::member capabilities;
+    /// The limits of the link, in both directions. An admin client adopts those of the member.
+    codec::limits frames = {};
     /// Methods with which the peer can decompress frames, as in codec::welcome.
     std::uint32_t compressions = 0;
     std::uint32_t compression_window_bytes = 0;

@@ -222,8 +222,8 @@ void protocol_host::send(protocol_output& out, traffic& sent) {
         hosted_link& link = found->second;
         session* const to = link.to;
         const std::uint32_t bytes = each.frame.header().length;
-        const std::uint32_t bytes_max = to->peer().capabilities.frame_bytes_max;
-        if (bytes_max != 0 && bytes > bytes_max) {
+        const std::uint32_t bytes_max = to->peer().frames.frame_bytes_max;
+        if (bytes > bytes_max) {
             // The peer would close the session on receiving this frame, and that would affect all protocols.
             loop_.log(
                 net::log_level::error, node_component, "frame_too_large",

@@ -81,9 +81,8 @@ std::size_t rpc_protocol::call_table<Callback>::count(std::string_view method) c
 
 rpc_protocol::rpc_protocol(node_id self, const codec::limits& frames) : frames_(frames) {
     // A body that stays on this node need only fit into a FlatBuffer.
-    codec::limits local = frames;
-    local.frame_bytes_max = 2'000'000'000;
-    links_.emplace(own_link, link_state{{self, 0}, local});
+    local_frames_.frame_bytes_max = 2'000'000'000;
+    links_.emplace(own_link, link_state{{self, 0}});
 }
 
 // --- The caller.
@@ -102,9 +101,9 @@ call_id rpc_protocol::send_request(link_id link, const wire_method& method, cons
     link_state& to = links_.at(link);
     codec::rpc_request request{id.number, std::string(method.name), std::max(timeout, net::nanoseconds(0))};
     try {
-        request.body = body(to.frames);
+        request.body = body(limits_for(link));
         if (link != own_link) {
-            send(link, codec::encode(request, to.frames));
+            send(link, codec::encode(request, frames_));
         }
     } catch (const std::system_error& e) {
         callback(result<>::rejected(errc::limit_exceeded, unsendable("request", e)), {});
@@ -138,7 +137,7 @@ void rpc_protocol::cancel(call_id id) noexcept {
         if (id.link == own_link) {
             receive_cancel(id);
         } else {
-            send(id.link, codec::encode(codec::rpc_cancel{id.number}, to.frames, call->second.lane));
+            send(id.link, codec::encode(codec::rpc_cancel{id.number}, frames_, call->second.lane));
         }
     } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch)
         // The receiver then finishes the call.
@@ -204,7 +203,7 @@ void rpc_protocol::send_reply(call_id id, const result<>& status, const encoder&
     if (!call) {
         return;
     }
-    const codec::limits& bounds = link->second.frames;
+    const codec::limits& bounds = limits_for(id.link);
     codec::rpc_reply message = rpc_reply_of(id.number, status);
     const auto send_to_peer = [&] {
         if (id.link != own_link) {
@@ -271,7 +270,7 @@ std::span<const codec::frame_kind> rpc_protocol::kinds() const noexcept {
 }
 
 void rpc_protocol::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    links_.emplace(link, link_state{peer.replica, lowered(frames_, peer.capabilities)});
+    links_.emplace(link, link_state{peer.replica});
 }
 
 void rpc_protocol::link_down(net::monotonic_time /*now*/, link_id link) noexcept {

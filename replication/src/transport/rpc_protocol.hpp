@@ -62,10 +62,13 @@ public:
     /// Returns the link to the latest process of a member; `own_link` for this node.
     [[nodiscard]] std::optional<link_id> link_to(node_id node) const noexcept;
 
-    /// Return the peer of a link that is up, and the limits for frames to that peer.
+    /// Returns the peer of a link that is up.
     [[nodiscard]] node_id node_at(link_id link) const { return links_.at(link).peer.node; }
 
-    [[nodiscard]] const codec::limits& limits_for(link_id link) const { return links_.at(link).frames; }
+    /// Returns the node's limits, except for `own_link`, whose bodies need not fit into a frame.
+    [[nodiscard]] const codec::limits& limits_for(link_id link) const noexcept {
+        return link == own_link ? local_frames_ : frames_;
+    }
 
     /// Sends a frame of another protocol that must keep its place among the requests and replies of its lane.
     void send(link_id link, codec::frame frame);
@@ -81,7 +84,7 @@ public:
             result<Reply> answer(status);
             try {
                 if (!body.empty()) {
-                    answer.value = codec::decode_body<Reply>(body, limits_from(link));
+                    answer.value = codec::decode_body<Reply>(body, limits_for(link));
                 }
             } catch (const std::system_error& e) {
                 callback(result<Reply>(result<>::unknown(errc::protocol_violation, e.what())));
@@ -108,7 +111,7 @@ public:
     template <class Request, class Handler>
     subscription serve(const wire_method& method, Handler handler) {
         return add_method(method, [this, handler](const rpc_call& call, const codec::frame& body) {
-            handler(call, codec::decode_body<Request>(body, limits_from(call.id.link)));
+            handler(call, codec::decode_body<Request>(body, limits_for(call.id.link)));
         });
     }
 
@@ -173,7 +176,6 @@ private:
 
     struct link_state {
         crdt::replica_id peer;
-        codec::limits frames;
         /// A cancelled call has no callback, but stays until its reply arrives. So wire_method::calls_max also bounds
         /// the frames that wait for a slow peer.
         call_table<reply_handler> sent = {};
@@ -188,10 +190,6 @@ private:
         };
     }
 
-    [[nodiscard]] const codec::limits& limits_from(link_id link) const {
-        return link == own_link ? limits_for(link) : frames_;
-    }
-
     subscription add_method(const wire_method& method, request_handler handler);
     call_id send_request(link_id link, const wire_method& method, const encoder& body,
                          net::nanoseconds timeout, reply_handler callback);
@@ -201,6 +199,7 @@ private:
     void receive_cancel(call_id id);
 
     const codec::limits frames_;
+    codec::limits local_frames_ = frames_;
     std::map<link_id, link_state> links_;
     std::map<std::string, std::weak_ptr<served_method>> methods_;
     std::vector<protocol_output::outgoing> outbox_;

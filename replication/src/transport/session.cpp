@@ -47,11 +47,6 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
     return which.kind() < codec::frame_kind::ack;
 }
 
-[[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {
-    const std::uint32_t accepted = peer.capabilities.frame_bytes_max;
-    return accepted != 0 ? accepted : codec::limits().frame_bytes_max;
-}
-
 [[nodiscard]] bool allows_throttling(const session_peer& peer) noexcept {
     return (peer.features & codec::feature::throttling) != 0;
 }
@@ -71,10 +66,10 @@ session::session(net::loop& owner, session_id id, frame_stream connection, sessi
       throttle_(allows_throttling(peer_) ? options.bulk_delay : net::nanoseconds(0)),
       fragments_(frames_.limits()), shortens_(options.compression != link_compression::none &&
                                               (peer_.compressions & codec::short_forms_bit) != 0),
-      shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
+      shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), peer_.frames.frame_bytes_max),
       expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
       compressor_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
-                  codec::compressible_bytes(payload_limit_of(peer_))),
+                  codec::compressible_bytes(peer_.frames.frame_bytes_max)),
       choice_(options.compression, peer_.compressions & codec::supported_compressions(),
               std::min(options.compression_window_bytes, peer_.compression_window_bytes)),
       heard_(owner.now()) {
@@ -361,7 +356,7 @@ codec::frame session::next_bulk() {
 
 codec::frame session::next_fragment() {
     const std::size_t size = std::min({fragmented_rest_.size(), throttle_.step_bytes(),
-                                       payload_limit_of(peer_) - codec::fragment::overhead_bytes});
+                                       peer_.frames.frame_bytes_max - codec::fragment::overhead_bytes});
     codec::frame next = codec::encode(codec::fragment{fragmented_rest_.first(size)});
     fragmented_rest_ = fragmented_rest_.subspan(size);
     if (fragmented_rest_.empty()) {
@@ -371,8 +366,8 @@ codec::frame session::next_fragment() {
 }
 
 codec::frame session::compress_block(codec::lane lane) {
-    compressor_.set_block_bytes(
-        std::min(codec::compressible_bytes(payload_limit_of(peer_)), throttle_.frame_bytes_max() / 8 * 8));
+    compressor_.set_block_bytes(std::min(codec::compressible_bytes(peer_.frames.frame_bytes_max),
+                                         throttle_.frame_bytes_max() / 8 * 8));
     // If compression has ended, only the frame that is in the compressor is finished.
     const bool has_ended = choice_.method() == codec::compression::none;
     const codec::compression method = has_ended ? compressor_.method() : choice_.method();

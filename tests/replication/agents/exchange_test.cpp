@@ -504,7 +504,7 @@ BOOST_AUTO_TEST_CASE(an_admin_client_lists_and_resolves_conflicts_without_becomi
     BOOST_TEST(here.one->schema.members() == ids{1});
 }
 
-BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_admin_client_and_counts_the_rest) {
+BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_size_of_a_frame_and_counts_the_rest) {
     conflict_lab here;
     std::string long_value;
     for (int letter = 0; letter < 1000; ++letter) {
@@ -517,7 +517,11 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_admin_client_and_cou
     BOOST_TEST(found.conflicts.size() + found.omitted == 1000U);
     BOOST_TEST(found.conflicts[0].writes[1].value == long_value.substr(0, 508) + "...");
 
-    here.visitor.frames.frame_bytes_max = 1024;
+    codec::limits& frames = here.one.site.options.tuning.delta.frames;
+    frames.frame_bytes_max = 1024;
+    here.one.site.options.tuning.store.key_bytes_max = frames.key_bytes_max = 64;
+    here.restart(here.one.site);
+    here.world.run_for(1s);
     BOOST_TEST(here.await(here.one.site, here.list()).omitted == 999U);
 }
 

@@ -20,8 +20,9 @@ namespace {
 } // namespace
 
 lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
-                         const causal::causal_options& options, causal::causal_service* other_service)
-    : self(self), listed(self.node, configured), own_service_(*this, options),
+                         const causal::causal_options& options, std::size_t frame_bytes_max,
+                         causal::causal_service* other_service)
+    : self(self), listed(self.node, configured), own_service_(*this, options, frame_bytes_max),
       service(other_service != nullptr ? *other_service : own_service_) {
     service.set_host([this] { wants_tick_ = true; });
     service.observe(this->self, *this);
@@ -63,8 +64,8 @@ void lab_process::dropped(std::span<const std::byte> payload, const std::system_
 
 lab_process& causal_lab::start(node_id node, causal::causal_service* service) {
     const crdt::replica_id self{node, processes_.size() + 1};
-    lab_process& made = processes_.emplace_back(self, configured_, options, service);
-    made.listed.merge({.node = node, .incarnation = self.incarnation, .frame_bytes_max = frame_bytes_max});
+    lab_process& made = processes_.emplace_back(self, configured_, options, frame_bytes_max, service);
+    made.listed.merge({.node = node, .incarnation = self.incarnation});
     return made;
 }
 
@@ -141,8 +142,7 @@ bool causal_lab::step() {
         for (const protocol_output::outgoing& sent : out.frames) {
             wire& on = *std::ranges::find_if(
                 wires_, [&](const wire& some) { return some.link == sent.link && some.from == &each; });
-            BOOST_TEST_REQUIRE(sent.frame.payload().size() <=
-                               on.to->listed.rows().at(on.to->self.node).frame_bytes_max);
+            BOOST_TEST_REQUIRE(sent.frame.payload().size() <= frame_bytes_max);
             on.frames.push_back(sent.frame);
             ++on.frames_sent;
         }

@@ -28,7 +28,8 @@ namespace phoenix::replication::testing {
 class lab_process final : private causal::handler, private membership {
 public:
     lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
-                const causal::causal_options& options, causal::causal_service* other_service);
+                const causal::causal_options& options, std::size_t frame_bytes_max,
+                causal::causal_service* other_service);
 
     std::error_code say(std::string_view word, const crdt::version_vector& after = {});
 

@@ -162,11 +162,9 @@ BOOST_AUTO_TEST_CASE(a_list_with_too_many_nodes_is_refused_as_a_whole) {
 }
 
 BOOST_AUTO_TEST_CASE(rows_with_impossible_values_are_refused) {
-    std::vector<codec::member> wrong(4, row(3));
-    wrong[0].frame_bytes_max = 1;
-    wrong[1].object_bytes_max = 10;
-    wrong[2].incarnation = ~std::uint64_t{0};
-    wrong[3].listing = ~std::uint64_t{0};
+    std::vector<codec::member> wrong(2, row(3));
+    wrong[0].incarnation = ~std::uint64_t{0};
+    wrong[1].listing = ~std::uint64_t{0};
     member_lab node(1);
     node.link(2);
     for (const codec::member& each : wrong) {

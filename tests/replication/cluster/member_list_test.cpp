@@ -15,8 +15,7 @@ BOOST_AUTO_TEST_SUITE(member_list_test)
 namespace {
 
 codec::member row(node_id node, std::vector<std::uint64_t> types) {
-    codec::member made{.node = node, .incarnation = 10, .object_bytes_max = 1000 * node};
-    made.frame_bytes_max = 4096;
+    codec::member made{.node = node, .incarnation = 10};
     made.types = std::move(types);
     return made;
 }
@@ -47,7 +46,6 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_block_new_types_while_it_is_forgotten) {
     BOOST_TEST(!members.remove_member(3));
     BOOST_TEST(!members.is_listed(2));
     BOOST_TEST(members.find_without(6) == 0U);
-    BOOST_TEST(members.lowest_limits({}).object_bytes_max == 1000U);
     // A peer sends the row of node 2 again, because the peer does not know yet that node 2 was forgotten.
     BOOST_TEST(!members.merge(row(2, {5})));
     BOOST_TEST(!members.is_listed(2));
@@ -64,17 +62,6 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_not_configured_as_members_are_ignored) {
     members.merge(row(3, {5}));
     BOOST_TEST(members.find_without(6) == 3U);
     BOOST_TEST(!members.remove_member(3));
-}
-
-BOOST_AUTO_TEST_CASE(the_lowest_limits_of_all_members_apply) {
-    member_list members(3, {});
-    members.merge(row(3, {}));
-    members.merge(row(2, {}));
-    codec::limits own;
-    own.frame_bytes_max = 2048;
-    BOOST_TEST(members.lowest_limits(own).object_bytes_max == 2000U);
-    BOOST_TEST(members.lowest_limits(own).frame_bytes_max == 2048U);
-    BOOST_TEST(members.lowest_limits(own).key_bytes_max == own.key_bytes_max);
 }
 
 BOOST_AUTO_TEST_CASE(skipped_changes_make_a_node_incomplete_only_for_peers_that_know_the_type) {
@@ -117,7 +104,6 @@ BOOST_AUTO_TEST_CASE(rows_in_any_order_give_equal_lists) {
             // All rows of one incarnation have the same types, or none if the sender of the row does not know them.
             if (below(3) > 0) {
                 made.types = {made.node, 10 + made.incarnation};
-                made.frame_bytes_max = static_cast<std::uint32_t>(1024 + made.incarnation);
             }
             if (below(3) == 0) {
                 made.skipped = {below(3)};

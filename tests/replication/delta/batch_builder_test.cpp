@@ -78,45 +78,6 @@ BOOST_AUTO_TEST_CASE(changes_kept_together_become_one_entry_of_the_batch_log) {
     BOOST_TEST(group->frames.size() == 2U);
 }
 
-BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_are_sent) {
-    part_lab node;
-    node.lowest.object_bytes_max = 4096;
-    batch_builder own(node.context);
-    node.add("large", std::string(5000, 'x'));
-    node.add("basket", "tea");
-    BOOST_TEST(own.close(node.now) == 1U);
-    BOOST_TEST_REQUIRE(node.out.records.size() == 1U);
-    BOOST_TEST(node.out.records[0].text.find("\"large\"") != std::string::npos);
-    // Once the limit is raised, the object's next change is sent together with the change that was held back.
-    node.lowest.object_bytes_max = node.options.frames.object_bytes_max;
-    own.update_limits();
-    node.add("large", "x");
-    BOOST_TEST(own.close(node.now) == 2U);
-    BOOST_TEST(node.joined.log.find(node.objects.self(), 2)->bytes > 5000U);
-}
-
-BOOST_AUTO_TEST_CASE(a_change_whose_key_is_too_long_for_a_member_is_held_back_while_others_are_sent) {
-    part_lab node;
-    batch_builder own(node.context);
-    const std::string long_key(900, 'k');
-    const auto write = [&] {
-        node.add("a", std::string(2000, 'x'));
-        node.add(long_key, std::string(5000, 'x'));
-        node.add("tea", "x");
-        own.update_limits();
-    };
-    node.lowest.key_bytes_max = 899;
-    write();
-    BOOST_TEST(own.close(node.now) == 1U);
-    // Now the key is short enough, but a frame with this key has no room for a part of the change.
-    node.lowest = node.options.frames;
-    node.lowest.frame_bytes_max = 1024;
-    write();
-    node.objects.keep_together();
-    BOOST_TEST(own.close(node.now) == 3U);
-    BOOST_TEST(node.out.records.size() == 2U);
-}
-
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

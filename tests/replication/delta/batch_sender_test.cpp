@@ -78,23 +78,6 @@ BOOST_AUTO_TEST_CASE(batches_wait_while_the_window_is_full) {
     BOOST_TEST(node.sender.window().batches() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(batches_that_exceed_a_limit_of_the_peer_are_not_sent) {
-    sender_lab node;
-    const auto is_sent = [&](const codec::member& capabilities) {
-        batch_sender limited(node.context, node.peer, 1'000'000, capabilities);
-        limited.serve(node.now);
-        return node.take(frame_kind::batch).size() == 1 && !limited.is_peer_behind();
-    };
-    node.add("basket", "tea");
-    node.add("shelf", "tea");
-    node.close();
-    BOOST_TEST(is_sent({}));
-    BOOST_TEST(is_sent({.frame_bytes_max = 4096, .entries_max = 2, .key_bytes_max = 6}));
-    BOOST_TEST(!is_sent({.frame_bytes_max = 1}));
-    BOOST_TEST(!is_sent({.entries_max = 1}));
-    BOOST_TEST(!is_sent({.key_bytes_max = 5}));
-}
-
 BOOST_AUTO_TEST_CASE(a_batch_never_returns_to_its_origin) {
     sender_lab node;
     node.receive(2, 1, 3);

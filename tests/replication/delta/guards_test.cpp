@@ -772,37 +772,6 @@ BOOST_AUTO_TEST_CASE(a_write_during_a_transfer_replaces_the_transferred_value) {
     BOOST_TEST(*bench.objects(0).read<latest_text>("x").value() == "after reading it");
 }
 
-BOOST_AUTO_TEST_CASE(a_change_that_is_too_large_to_send_does_not_delay_other_changes) {
-    delta_options options = small_buffers();
-    options.frames.object_bytes_max = 4096;
-    lab bench(2, options);
-    bench.connect(0, 1);
-    add(bench, 0, "a", "before");
-    bench.settle();
-    add(bench, 0, "large", std::string(5000, 'x'));
-    add(bench, 0, "small", "tea");
-    bench.pass(0ns);
-    BOOST_TEST_REQUIRE(bench.logged().size() == 1U);
-    BOOST_TEST(bench.logged()[0].find("a change is not sent: set \"large\", 50") != std::string::npos);
-    BOOST_TEST(bench.set(0, "large").size() == 1U);
-    // The error is logged once, and the change is no longer pending.
-    bench.pass(0ns);
-    BOOST_TEST(bench.logged().size() == 1U);
-    BOOST_TEST(bench.objects(0).pending() == 0U);
-    // The next change makes the node check the object's size again. The object is still too large.
-    add(bench, 0, "large", "more");
-    (void)bench.machine(0).close_batch(bench.now());
-    bench.pass(0ns);
-    BOOST_TEST(bench.logged().size() == 2U);
-    bench.set(0, "large", [](auto&& set) { set.clear(); });
-    bench.disconnect(0, 1);
-    bench.connect(0, 1);
-    bench.settle();
-    BOOST_TEST(bench.set(1, "small").size() == 1U);
-    BOOST_TEST((bench.set(1, "large") == bench.set(0, "large")));
-    BOOST_TEST(bench.failures().empty());
-}
-
 BOOST_AUTO_TEST_CASE(repeated_failures_of_a_batch_do_not_delay_publishing_its_objects) {
     delta_options options;
     options.stall_max = 100ms;

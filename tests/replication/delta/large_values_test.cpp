@@ -117,14 +117,11 @@ BOOST_AUTO_TEST_CASE(a_large_delta_knows_the_size_of_its_frames_without_encoding
         large_delta delta(codec::batch_head{{1, 1}, 2, 2, {total % 2, 0}, 0}, 7, std::string(total % 9, 'k'),
                           crdt::byte_rope(crdt::shared_bytes(std::vector<std::byte>(total))), part);
         std::size_t bytes = 0;
-        std::size_t longest = 0;
         for (large_delta::cursor at; at.offset < total;) {
             const codec::frame next = delta.next_frame(at);
             bytes += next.bytes().size();
-            longest = std::max(longest, next.payload().size());
         }
         BOOST_TEST_REQUIRE(delta.bytes() == bytes);
-        BOOST_TEST_REQUIRE(delta.payload_bytes_max() == longest);
     }
 }
 

@@ -1,4 +1,4 @@
-// Synchronization between nodes that know different types, or accept changes of different sizes.
+// Synchronization between nodes that know different types.
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -98,67 +98,38 @@ BOOST_AUTO_TEST_CASE(the_receiver_of_a_transfer_learns_which_types_are_missing) 
 
 BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_does_not_transfer_its_state_if_a_complete_node_can) {
     lab bench(3, small_buffers());
-    add(bench, 0, "large", std::string(5000, 'x'));
     fill(bench, 0, 10);
-    announce(bench, 3, 1, {.object_bytes_max = 4096});
     bench.connect(0, 1);
     bench.settle();
     BOOST_TEST(has_first_basket(bench, 1));
-    BOOST_TEST(bench.set(1, "large").size() == 0U);
     const std::uint64_t set = lab_types().at<text_set>().id();
-    BOOST_TEST((bench.objects(1).skipped_types() == std::vector<std::uint64_t>{set}));
+    bench.objects(1).skip_type(set);
     announce(bench, 3, 1, {.types = {set}, .skipped = bench.objects(1).skipped_types()});
     announce(bench, 3, 2, {.types = {set}});
     bench.connect(1, 2);
     bench.pass(1s);
     bench.connect(0, 2);
     bench.pass(1s);
-    BOOST_TEST(bench.set(2, "large").size() == 1U);
+    BOOST_TEST(has_first_basket(bench, 2));
+    BOOST_TEST(bench.machine(1).counters().transfers_sent == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_lacks_an_object_gets_other_writes_but_is_no_holder) {
     lab bench(2, small_buffers());
-    add(bench, 0, "large", std::string(5000, 'x'));
     fill(bench, 0, 10);
     const std::uint64_t set = lab_types().at<text_set>().id();
     announce(bench, 2, 0, {.types = {set}});
-    announce(bench, 2, 1, {.object_bytes_max = 4096, .types = {set}});
+    announce(bench, 2, 1, {.types = {set}});
     bench.connect(0, 1);
     bench.settle();
-    BOOST_TEST_REQUIRE(bench.objects(1).skipped_types().size() == 1U);
+    bench.objects(1).skip_type(set);
     announce(bench, 2, 1, {.types = {set}, .skipped = bench.objects(1).skipped_types()});
     add(bench, 0, "small", "tea");
     const std::uint64_t written = bench.machine(0).close_batch(bench.now());
     bench.settle();
     BOOST_TEST(bench.set(1, "small").size() == 1U);
-    // The batches up to `written` include the one with the large object.
+    // The batches up to `written` include those with the skipped data.
     BOOST_TEST(bench.holders(0, written) == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(a_change_whose_key_is_too_long_for_a_member_does_not_delay_other_changes) {
-    lab bench(2);
-    announce(bench, 2, 1, {.key_bytes_max = 8});
-    bench.connect(0, 1);
-    add(bench, 0, "a key of many bytes", "tea");
-    add(bench, 0, "short", "tea");
-    bench.settle();
-    BOOST_TEST(bench.set(1, "short").size() == 1U);
-    BOOST_TEST(bench.logged().size() == 1U);
-    BOOST_TEST(bench.failures().empty());
-}
-
-BOOST_AUTO_TEST_CASE(a_change_that_was_too_large_is_sent_as_soon_as_all_members_accept_it) {
-    lab bench(2);
-    announce(bench, 2, 1, {.object_bytes_max = 4096});
-    bench.connect(0, 1);
-    add(bench, 0, "large", std::string(5000, 'x'));
-    bench.settle();
-    BOOST_TEST(bench.set(1, "large").size() == 0U);
-    // Node 0 learns that node 1 accepts larger objects now, as after an upgrade of node 1.
-    codec::member upgraded{.node = 2, .incarnation = 1000, .object_bytes_max = 1 << 20};
-    bench.machine(0).acks().members().merge(upgraded);
-    bench.settle();
-    BOOST_TEST(bench.set(1, "large").size() == 1U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -19,8 +19,6 @@ BOOST_AUTO_TEST_SUITE(part_assembly_test)
 
 namespace {
 
-constexpr std::size_t bytes_max = 4096;
-
 std::vector<std::byte> some_bytes() {
     std::vector<std::byte> all(1000);
     for (std::size_t i = 0; i < all.size(); ++i) {
@@ -35,10 +33,9 @@ codec::object_part part(std::size_t from, std::size_t to) {
     return {7, key_bytes_of("key"), from, object.size(), std::span(object).subspan(from, to - from)};
 }
 
-std::error_code refusal_of(part_assembly& parts, const codec::object_part& next,
-                           std::size_t most = bytes_max) {
+std::error_code refusal_of(part_assembly& parts, const codec::object_part& next) {
     try {
-        (void)parts.take(next, most);
+        (void)parts.take(next);
     } catch (const std::system_error& e) {
         return e.code();
     }
@@ -47,7 +44,7 @@ std::error_code refusal_of(part_assembly& parts, const codec::object_part& next,
 
 part_assembly begun() {
     part_assembly parts;
-    BOOST_TEST(!parts.take(part(0, 400), bytes_max));
+    BOOST_TEST(!parts.take(part(0, 400)));
     return parts;
 }
 
@@ -56,8 +53,8 @@ part_assembly begun() {
 BOOST_AUTO_TEST_CASE(parts_in_order_make_the_object) {
     part_assembly parts = begun();
     BOOST_TEST(!parts.empty());
-    BOOST_TEST(!parts.take(part(400, 990), bytes_max));
-    BOOST_TEST(parts.take(part(990, 1000), bytes_max));
+    BOOST_TEST(!parts.take(part(400, 990)));
+    BOOST_TEST(parts.take(part(990, 1000)));
     BOOST_TEST(parts.type() == 7U);
     BOOST_TEST(parts.key() == "key");
     BOOST_TEST(std::ranges::equal(parts.bytes(), object));
@@ -66,7 +63,7 @@ BOOST_AUTO_TEST_CASE(parts_in_order_make_the_object) {
 BOOST_AUTO_TEST_CASE(an_object_may_have_a_single_part) {
     part_assembly parts;
     BOOST_TEST(parts.empty());
-    BOOST_TEST(parts.take(part(0, 1000), bytes_max));
+    BOOST_TEST(parts.take(part(0, 1000)));
 }
 
 BOOST_AUTO_TEST_CASE(parts_out_of_sequence_are_refused) {
@@ -98,13 +95,7 @@ BOOST_AUTO_TEST_CASE(parts_that_are_too_large_too_small_or_empty_are_refused) {
     BOOST_TEST((refusal_of(parts, next) == errc::protocol_violation));
     BOOST_TEST((refusal_of(parts, part(400, 400)) == errc::protocol_violation));
     BOOST_TEST((refusal_of(parts, part(400, 400 + part_bytes_min - 1)) == errc::protocol_violation));
-    BOOST_TEST(!parts.take(part(400, 400 + part_bytes_min), bytes_max));
-}
-
-BOOST_AUTO_TEST_CASE(an_object_above_the_limit_is_refused_when_its_first_part_arrives) {
-    part_assembly parts;
-    BOOST_TEST((refusal_of(parts, part(0, 400), 999) == errc::limit_exceeded));
-    BOOST_TEST((refusal_of(parts, part(0, 400), 1000) == std::error_code()));
+    BOOST_TEST(!parts.take(part(400, 400 + part_bytes_min)));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

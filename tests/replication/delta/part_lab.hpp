@@ -63,14 +63,13 @@ struct part_lab {
     net::monotonic_time now{std::chrono::seconds(1)};
     delta_options options;
     object_store objects;
-    codec::limits lowest = options.frames;
     joined_batches joined{options.buffer_bytes_max, options.buffer_batches_max};
     protocol_output out;
     delta_counters counters;
     member_list members{objects.self().node, {}};
-    ack_exchange acks{objects, joined.vector, options.acks, lowest, out, members};
-    watermarks marks{acks, joined.sources, lowest};
-    delta_context context{objects, options, lowest, joined, acks, marks, out, counters};
+    ack_exchange acks{objects, joined.vector, options.acks, options.frames, out, members};
+    watermarks marks{acks, joined.sources, options.frames};
+    delta_context context{objects, options, joined, acks, marks, out, counters};
 };
 
 /// Returns a batch of node `origin` that adds `element` to the set `key`.

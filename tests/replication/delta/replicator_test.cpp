@@ -738,7 +738,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     BOOST_TEST(bench.machine(1).acks().peers().all().size() == others + 2);
 }
 
-BOOST_AUTO_TEST_CASE(transfers_omit_objects_larger_than_the_limit) {
+BOOST_AUTO_TEST_CASE(transfers_carry_objects_that_have_outgrown_the_limit) {
     delta_options options = small_buffers();
     options.frames.object_bytes_max = 2048;
     lab bench(3, options);
@@ -754,9 +754,8 @@ BOOST_AUTO_TEST_CASE(transfers_omit_objects_larger_than_the_limit) {
     bench.connect(0, 1);
     bench.settle();
     BOOST_TEST(bench.failures().empty());
-    BOOST_TEST_REQUIRE(bench.logged().size() == 1U);
-    BOOST_TEST(bench.logged()[0].find("\"large\"") != std::string::npos);
-    BOOST_TEST(bench.set(1, "large").empty());
+    BOOST_TEST(bench.machine(0).counters().transfers_sent > 0U);
+    BOOST_TEST(bench.set(1, "large").size() == 40U);
     BOOST_TEST(bench.set(1, "flush").size() == 4U);
 }
 

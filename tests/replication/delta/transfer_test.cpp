@@ -117,24 +117,6 @@ BOOST_AUTO_TEST_CASE(objects_wait_for_acknowledgements_of_earlier_ones) {
     BOOST_TEST(nodes.source.out.frames.size() == 2U);
 }
 
-BOOST_AUTO_TEST_CASE(objects_that_the_peer_does_not_accept_are_left_out_and_logged) {
-    part_lab node;
-    node.add("a long key", "tea");
-    node.add("tea", "green");
-    node.add("big", std::string(5000, 'x'));
-    transfer_source source(1, node.objects, 0);
-    codec::limits low;
-    low.key_bytes_max = 4;
-    low.object_bytes_max = 4096;
-    const codec::frame objects = source.next(node.objects, low, node.out);
-    BOOST_TEST(codec::transfer_objects_view::read(objects.payload(), {}).entries().size() == 1U);
-    const codec::frame end = source.next(node.objects, low, node.out);
-    const auto counts = codec::decode<codec::transfer_end>(end.payload(), {});
-    BOOST_TEST(counts.objects == 1U);
-    BOOST_TEST((counts.left_out == std::vector<std::uint64_t>{lab_types().at<text_set>().id()}));
-    BOOST_TEST(node.out.records.size() == 2U);
-}
-
 BOOST_AUTO_TEST_CASE(a_large_set_travels_in_slices_and_is_repeated_after_an_interruption) {
     part_lab node;
     node.add("before", "tea");
@@ -144,7 +126,7 @@ BOOST_AUTO_TEST_CASE(a_large_set_travels_in_slices_and_is_repeated_after_an_inte
     node.add("after", "tea");
     transfer_source interrupted(1, node.objects, 0);
     for (std::uint64_t frames = 1; frames <= 4; ++frames) {
-        (void)interrupted.next(node.objects, {}, node.out);
+        (void)interrupted.next(node.objects, {});
         interrupted.acked(frames);
     }
     transfer_source source(2, node.objects, 0, interrupted.reached());
@@ -154,10 +136,10 @@ BOOST_AUTO_TEST_CASE(a_large_set_travels_in_slices_and_is_repeated_after_an_inte
     std::vector<std::size_t> changed;
     for (int turn = 0; !source.is_over(); ++turn) {
         node.add("large", std::to_string(4999 - turn));
-        const codec::frame next = source.next(node.objects, {}, node.out);
+        const codec::frame next = source.next(node.objects, {});
         BOOST_TEST(next.bytes().size() < 8000U);
         if (next.kind() == frame_kind::transfer_part) {
-            target.take(codec::decode<codec::transfer_part>(next.payload(), {}), copy, 8000, changed);
+            target.take(codec::decode<codec::transfer_part>(next.payload(), {}), copy, changed);
         } else if (next.kind() == frame_kind::transfer_objects) {
             target.take(codec::transfer_objects_view::read(next.payload(), {}), copy, changed);
         } else {
@@ -181,7 +163,7 @@ BOOST_AUTO_TEST_CASE(an_abandoned_series_of_slices_is_dropped_and_one_with_a_gap
         const codec::object_part part{lab_types().at<text_set>().id(), key_bytes_of(key), 0, state.size(),
                                       state};
         std::vector<std::size_t> changed;
-        sequence = target.take(codec::transfer_part{1, part, sequence, slice, has_more}, copy, 8000, changed);
+        sequence = target.take(codec::transfer_part{1, part, sequence, slice, has_more}, copy, changed);
     };
     send("erased", 0, true);
     send("basket", 0, true);

@@ -1,4 +1,5 @@
-// Version 2 of a type adds a field. Once all nodes can read version 2, the field is published (sent in new batches).
+// Objects that are published (sent in new batches), and peers that can read only the previous version of a type.
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 
 #include "../store/tally.hpp"
@@ -9,6 +10,7 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -28,27 +30,20 @@ const type_registry& types() {
     return made;
 }
 
-/// Node 0 has changed ten `tally` objects at a time when another member could read only the first version of `tally`.
 struct upgrade_lab {
-    explicit upgrade_lab(const delta_options& options) : bench(3, options, types()) {
-        select(2);
+    explicit upgrade_lab(const delta_options& options) : bench(3, options, types()) {}
+
+    /// Gives node 0 ten `tally` objects from a batch that no node has, and for which it has waited long enough.
+    void add_leftovers() {
+        const crdt::replica_id lost{9, 1};
+        std::vector<std::size_t> indices;
         for (int i = 0; i < 10; ++i) {
-            write("tally " + std::to_string(i));
+            indices.push_back(*bench.objects(0).join(types().at<tally>().id(), "tally " + std::to_string(i),
+                                                     crdt::encode(tally().add(lost, 4))));
         }
-        (void)bench.machine(0).close_batch(bench.now());
-    }
-
-    void write(const std::string& key) {
-        bench.objects(0).change<tally>(key, [](auto& state, const auto& self) { return state.add(self, 4); });
-    }
-
-    /// Tells node 0 which node can read only the first version. Pass 0 if all nodes can read the second one.
-    void select(node_id node_without_latest) {
-        bench.objects(0).select_versions(
-            [&](std::uint64_t id) {
-                return id == types().at<tally>().id() ? node_without_latest : node_id();
-            },
-            [&](const object_type&) { return node_without_latest != 0; });
+        batch_vector has;
+        has.advance(lost, 1);
+        bench.machine(0).restore_leftovers(bench.now() - 3 * delta_options().stall_max, indices, has);
     }
 
     /// Makes changes until node 0 has evicted all earlier batches. Linked nodes receive these batches before that.
@@ -59,23 +54,7 @@ struct upgrade_lab {
         }
     }
 
-    /// Tells node 0 that this incarnation of node 1 accepts keys of up to `bytes` bytes.
-    void limit_keys(std::uint64_t incarnation, std::uint32_t bytes) {
-        bench.machine(0).acks().members().merge(
-            {.node = bench.replica(1).node, .incarnation = incarnation, .key_bytes_max = bytes});
-    }
-
-    /// Links node 0 to node 1, which accepts keys of up to `bytes` bytes. Then tells node 0 that all nodes can read the
-    /// second version.
-    void link_with_key_limit(std::uint32_t bytes) {
-        limit_keys(1000, bytes);
-        bench.connect(0, 1);
-        bench.settle();
-        select(0);
-        bench.settle();
-    }
-
-    /// Returns how many of a node's tallies have the field that only the second version can express.
+    /// Returns how many of the tallies a node has.
     [[nodiscard]] int complete(std::size_t node) {
         int count = 0;
         for (int i = 0; i < 10; ++i) {
@@ -99,23 +78,21 @@ delta_options small_batches() {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(after_an_upgrade_unsent_state_is_published_one_batch_at_a_time) {
+BOOST_AUTO_TEST_CASE(leftovers_are_published_one_batch_at_a_time) {
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     bench.connect(0, 1);
     bench.connect(0, 2);
     bench.settle();
-    BOOST_TEST(bench.objects(1).read<tally>("tally 0").value() == 4U);
-    BOOST_TEST(upgrade.complete(1) == 0);
     // Node 0 forwards node 2's batches to node 1 until the send window is full. So the first batch that node 0
-    // publishes after the upgrade cannot be sent to node 1.
+    // publishes cannot be sent to node 1.
     bench.hold(0, 1);
     for (int i = 0; i < 100; ++i) {
         bench.count(2, "visits " + std::to_string(i), 1);
         bench.pass(1ms);
     }
     bench.pass(1s);
-    upgrade.select(0);
+    upgrade.add_leftovers();
     bench.pass(1s);
     BOOST_TEST(bench.machine(0).counters().objects_published == 2U);
     bench.hold(0, 1, false);
@@ -124,7 +101,7 @@ BOOST_AUTO_TEST_CASE(after_an_upgrade_unsent_state_is_published_one_batch_at_a_t
     BOOST_TEST(upgrade.complete(1) == 10);
 }
 
-BOOST_AUTO_TEST_CASE(after_an_upgrade_state_sent_in_a_transfer_also_reaches_the_other_nodes) {
+BOOST_AUTO_TEST_CASE(leftovers_in_a_transfer_also_reach_the_other_nodes) {
     delta_options options = small_buffers();
     options.batch_changes_max = 2;
     upgrade_lab upgrade(options);
@@ -135,7 +112,7 @@ BOOST_AUTO_TEST_CASE(after_an_upgrade_state_sent_in_a_transfer_also_reaches_the_
     // Without acknowledgements from node 2, node 0 publishes only two objects. It must publish the other eight before
     // it transfers its state to node 1.
     bench.hold(2, 0);
-    upgrade.select(0);
+    upgrade.add_leftovers();
     bench.pass(10ms);
     bench.connect(0, 1);
     bench.pass(1s);
@@ -164,25 +141,18 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_the_latest_version_of_a_type_still_ackn
     BOOST_TEST(bench.holders(0, written) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(after_an_upgrade_objects_refused_by_a_member_do_not_delay_other_objects) {
-    upgrade_lab upgrade(small_batches());
-    lab& bench = upgrade.bench;
-    upgrade.write("z");
-    upgrade.link_with_key_limit(6);
-    BOOST_TEST(!bench.objects(0).may_have_unsent());
-    BOOST_TEST(bench.objects(1).read<tally>("z").largest() == 4U);
-}
-
-BOOST_AUTO_TEST_CASE(a_refused_object_is_published_as_soon_as_all_members_accept_it) {
-    upgrade_lab upgrade(small_batches());
-    lab& bench = upgrade.bench;
-    upgrade.link_with_key_limit(6);
-    BOOST_TEST(upgrade.complete(1) == 0);
-    BOOST_TEST(bench.machine(0).has_unpublished_state());
-    upgrade.limit_keys(1001, 256);
-    bench.settle();
-    BOOST_TEST(upgrade.complete(1) == 10);
-    BOOST_TEST(!bench.machine(0).has_unpublished_state());
+BOOST_AUTO_TEST_CASE(a_transfer_names_the_types_of_which_the_peer_cannot_hold_all_data) {
+    object_store objects(types(), {1, 1});
+    const object_type& type = types().at<tally>();
+    const auto left_out = [&] {
+        transfer_source source(1, objects, 0, {}, readable_types(objects, {type.previous_id()}));
+        static_cast<void>(source.next(objects, {}));
+        return codec::decode<codec::transfer_end>(source.next(objects, {}), {}).left_out;
+    };
+    objects.change<tally>("hits", [](auto& state, auto& self) { return state.add_to_total(self, 4); });
+    BOOST_TEST(left_out().empty());
+    objects.change<tally>("hits", [](auto& state, auto& self) { return state.add(self, 4); });
+    BOOST_TEST(left_out() == std::vector{type.id()});
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,8 +1,7 @@
-// A node with fewer types or lower limits neither stops a cluster nor makes it confirm writes that can be lost.
+// A node with fewer types neither stops a cluster nor makes it confirm writes that can be lost.
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/testing.hpp>
-#include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
 #include "../store/tally.hpp"
@@ -36,12 +35,12 @@ void add_to_tally(const test_node& peer) {
     peer->open<tally>("hits").update([](auto& state, auto& here) { return state.add(here, 4); });
 }
 
-void add_text(const test_node& peer, const std::string& text) {
-    peer->open<text_set>("texts").update([&](auto set) { set.add(text); });
+void add_to_total(const test_node& peer) {
+    peer->open<tally>("hits").update([](auto& state, auto& here) { return state.add_to_total(here, 1); });
 }
 
-[[nodiscard]] bool has_default_limit(const test_node& peer) {
-    return unstable::objects(*peer).delta_bytes_max() == codec::limits().object_bytes_max;
+void add_text(const test_node& peer, const std::string& text) {
+    peer->open<text_set>("texts").update([&](auto set) { set.add(text); });
 }
 
 net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
@@ -64,9 +63,11 @@ struct admission_lab : test_cluster {
         return added;
     }
 
+    /// Adds a node that has only one of the usual types.
     test_node& add_small_node(node_id id, const std::vector<std::size_t>& machines) {
         test_node& added = add_node(id, machines);
-        added.options.tuning.delta.frames.object_bytes_max = 4096;
+        added.types = {};
+        added.types.add<crdt::grow_counter>("counter");
         return added;
     }
 
@@ -105,7 +106,7 @@ BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
         add_first_tally(foreign.types);
         let_nodes_meet();
         BOOST_TEST(one.has_said("node 1 refuses node " + std::to_string(id) + ": expected the type"));
-        BOOST_TEST(foreign.has_said("missing types or lower limits"));
+        BOOST_TEST(foreign.has_said("missing types"));
         BOOST_TEST(foreign.has_said("no type in common"));
         BOOST_TEST(foreign->status().peers.empty());
         BOOST_CHECK_NO_THROW(add_text(one, "a"));
@@ -123,7 +124,7 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type,
     const std::string reason = "node 1 refuses node 2: expected the type \"tally\"";
     BOOST_TEST(one->status().refusals.at(0).reason.find(reason) != std::string::npos);
     BOOST_TEST(two->status().targets.at(0).failure.find(reason) != std::string::npos);
-    BOOST_CHECK_NO_THROW(add_to_tally(one));
+    BOOST_CHECK_NO_THROW(add_to_total(one));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_restarts, admission_lab) {
@@ -135,11 +136,11 @@ BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_res
     one.options.life.starts_leniently = false;
     const test_node& small = add_small_node(3, {1, 2});
     let_nodes_meet();
-    BOOST_TEST(small.has_said("expected object_bytes_max of at least 1073741824, found 4096"));
+    BOOST_TEST(small.has_said("refuses node 3: expected the type"));
     testing::cut(*two, 1);
     power_cycle(one);
     BOOST_TEST(small.links() == 0U);
-    BOOST_TEST(has_default_limit(one));
+    BOOST_CHECK_NO_THROW(add_text(one, "a"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_newcomer_cannot_bring_a_restrictive_member_along, admission_lab) {
@@ -151,7 +152,7 @@ BOOST_FIXTURE_TEST_CASE(a_newcomer_cannot_bring_a_restrictive_member_along, admi
     three->admin().dial("10.0.0.1:7000");
     let_nodes_meet();
     BOOST_TEST(one.has_said("at one of the members that it brings along"));
-    BOOST_TEST(has_default_limit(one));
+    BOOST_CHECK_NO_THROW(add_text(one, "a"));
 }
 
 BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_start_alone, admission_lab) {
@@ -168,47 +169,14 @@ BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_sta
     let_nodes_meet();
     BOOST_TEST(one.is_linked(2));
     power_cycle(two);
-    BOOST_CHECK_NO_THROW(add_to_tally(one));
+    BOOST_CHECK_NO_THROW(add_to_total(one));
     two.types = earlier;
-    two.options.tuning.delta.frames.object_bytes_max = 4096;
     power_cycle(two);
     BOOST_TEST(two->open<text_set>("texts")->contains("alone"));
 }
 
-BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
-    add_node(1, {2}).options.admits_restrictive_nodes = true;
-    test_node& two = add_node(2, {1});
-    two.options.directory = "/";
-    let_nodes_meet();
-    test_node& small = add_small_node(3, {1, 2});
-    let_nodes_meet();
-    BOOST_TEST(small.links() == 2U);
-    add_text(two, std::string(5000, 'x'));
-    BOOST_TEST(!is_durable(two));
-    // Nothing is pending any more, and the journal is idle.
-    BOOST_TEST(!is_durable(two));
-    BOOST_TEST(!is_replicated(two));
-    small.options.tuning.delta.frames = {};
-    power_cycle(small);
-    BOOST_TEST(is_durable(two));
-    BOOST_TEST(is_replicated(two));
-}
-
-BOOST_FIXTURE_TEST_CASE(a_node_is_no_holder_of_an_object_that_has_outgrown_its_limit, admission_lab) {
-    test_node& one = add_small_node(1, {});
-    one.options.tuning.delta.buffer_bytes_kept = 0;
-    const test_node& two = add_small_node(2, {1});
-    let_nodes_meet();
-    for (const char letter : {'a', 'b'}) {
-        add_text(one, std::string(3000, letter));
-        BOOST_TEST(is_replicated(one));
-    }
-    power_cycle(two);
-    BOOST_TEST(two->open<text_set>("texts")->size() == 0U);
-    BOOST_TEST(!is_replicated(one));
-}
-
-BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgrade, admission_lab) {
+BOOST_FIXTURE_TEST_CASE(a_write_that_a_cast_would_drop_is_refused_until_the_upgrade_is_finalized,
+                        admission_lab) {
     test_node& one = add_node(1);
     test_node& two = add_node(2, {1});
     one.types = two.types = {};
@@ -216,20 +184,18 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     add_second_tally(two.types);
     two.options.directory = "/";
     let_nodes_meet();
-    two->open<tally>("plain").update([](tally& state, auto& here) {
-        tally delta(crdt::grow_counter().increment(here, 1));
-        state.join(delta);
-        return delta;
-    });
+    add_to_total(two);
+    BOOST_CHECK_EXCEPTION(add_to_tally(two), std::system_error,
+                          [](const auto& e) { return e.code() == errc::unsupported_type; });
+    BOOST_TEST((two->open<tally>("hits")->value() == 1 && two->open<tally>("hits")->largest() == 0));
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
-    add_to_tally(two);
-    BOOST_TEST(!is_durable(two));
-    BOOST_TEST(!is_replicated(two));
-    BOOST_CHECK_THROW(static_cast<void>(two->token()), std::system_error);
+    BOOST_TEST(one->has_reached(two->token()));
+    BOOST_TEST(one->open<crdt::grow_counter>("hits")->value() == 1U);
     one.types = two.types;
     one.options.finalizes_upgrades = true;
     power_cycle(one);
+    add_to_tally(two);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
     BOOST_TEST(one->open<tally>("hits")->largest() == 4U);

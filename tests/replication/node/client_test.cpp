@@ -89,8 +89,8 @@ struct client_lab : test_cluster {
 /// A store and a client's copy of it, without a network.
 struct stream_lab {
     explicit stream_lab(std::size_t history_bytes, bool whole_states = false)
-        : stream(std::make_shared<copy_source>(objects, history_bytes),
-                 {.frame_bytes_max = 1024, .types = types.ids()}, whole_states) {}
+        : stream(std::make_shared<copy_source>(objects, history_bytes), {.frame_bytes_max = 1024},
+                 types.ids(), whole_states) {}
 
     /// Delivers at most this many frames.
     void deliver(std::size_t count = 100'000) {
@@ -130,7 +130,7 @@ struct stream_lab {
     const type_registry types = client_types();
     object_store objects{types, {1, 1}};
     copy_stream stream;
-    client_copy copy{types, {}, {}};
+    client_copy copy{types, {}};
     std::uint64_t frames = 0;
     std::ptrdiff_t deltas = 0;
     std::ptrdiff_t commits = 0;
@@ -443,7 +443,11 @@ BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
 
 BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
     for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
-        client_lab lab([&](node_options& options) { options.repair.method = method; });
+        client_lab lab([&](node_options& options) {
+            options.repair.method = method;
+            options.tuning.delta.frames.frame_bytes_max = 2048;
+            options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 64;
+        });
         lab[1]->open<tally>("other").update([](tally& state, auto& here) { return state.add(here, 1); });
         lab.fill("large", 500);
         for (int index = 0; index < 200; ++index) {
@@ -452,7 +456,6 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         client_options options = sim_client::lab_options();
         options.repair = method;
         options.repair_interval = 4s;
-        options.tuning.frames.frame_bytes_max = 2048;
         sim_client guest(lab.world, client_types(), options);
         guest.catch_up();
         BOOST_TEST(guest.repair() == 0U);

@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
     BOOST_TEST(results.ends_with("received 9 objects"));
 }
 
-BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_node_complete) {
+BOOST_AUTO_TEST_CASE(an_object_that_has_outgrown_the_limit_does_not_fail_the_sync) {
     sync_lab lab([](node_options& options) {
         options.tuning.delta.frames.frame_bytes_max = 131'072;
         options.tuning.delta.frames.object_bytes_max = 131'072;
@@ -207,8 +207,8 @@ BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_n
         lab.put(2, "0", std::string(50'000, letter));
         lab.world.run_for(1s);
     }
-    BOOST_TEST(lab.sync(2).starts_with("expected all data from node 2"));
-    BOOST_TEST((lab.last.error == errc::incomplete));
+    static_cast<void>(lab.sync(2));
+    BOOST_TEST(lab.last.is_ok(), lab.last.reason);
     BOOST_TEST(unstable::objects(*lab[1]).skipped_types().empty());
 }
 

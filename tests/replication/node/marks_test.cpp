@@ -50,33 +50,6 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     BOOST_TEST(peer.counted() == 1);
 }
 
-net::task<> write_too_much(node_lab& here, node_log& log) {
-    loopback_node& one = here.start(options_of_tolerant_node(1));
-    node_options options = options_of_node(2);
-    options.peers = {one.address()};
-    options.tuning.delta.frames.object_bytes_max = 4096;
-    loopback_node& small = here.start(options);
-    one.count();
-    here.expect("linked", [&] { return small.counted() == 1; });
-    co_await here.expected();
-    const std::string large(5000, 'x');
-    one.add(large);
-    here.expect("the change is held back", [&] { return log.has("is not sent"); });
-    co_await here.expected();
-    const result<acknowledgements> none =
-        co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 50ms);
-    BOOST_TEST(none.value.others == 0U);
-    BOOST_CHECK_EXCEPTION(static_cast<void>(one->token()), std::system_error,
-                          [](const auto& e) { return e.code() == errc::limit_exceeded; });
-    one->open<names>("guests").update([&](auto set) { set.remove(large); });
-    const result<acknowledgements> holders =
-        co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 30s);
-    BOOST_TEST(holders.value.others == 1U);
-    one.add(large);
-    co_await here.stop(one);
-    BOOST_TEST(log.has("stopping with changes that are larger than a member accepts"));
-}
-
 net::task<> wait_until_loaded(node* self, std::error_code* seen) {
     try {
         co_await self->caught_up();
@@ -139,10 +112,6 @@ BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_before_the_next_writer_runs_but_not_
 
 BOOST_AUTO_TEST_CASE(a_mark_covers_writes_of_an_earlier_incarnation) {
     on_each_driver(begin_another_incarnation);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_does_not_count_as_a_holder_while_a_write_is_too_large_for_it) {
-    on_each_driver(write_too_much);
 }
 
 BOOST_AUTO_TEST_CASE(a_task_that_waits_for_a_loading_node_gets_an_error_when_the_node_stops) {

@@ -65,7 +65,7 @@ private:
 session_peer peer_with(node_id id, std::uint32_t frame_bytes_max) {
     session_peer made;
     made.replica = {id, 1};
-    made.capabilities.frame_bytes_max = frame_bytes_max;
+    made.frames.frame_bytes_max = frame_bytes_max;
     return made;
 }
 

@@ -163,7 +163,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
 net::task<> downgrade_a_type(node_lab& here, node_log& /*log*/) {
     loopback_node* one = &here.start(options_of_node(1), second);
     loopback_node* two = &here.start(dialing(2, *one), second);
-    (*one)->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
+    (*one)->open<tally>("hits").update([](auto& state, auto& me) { return state.add_to_total(me, 4); });
     here.expect("the change arrives", [&] { return (*two)->open<tally>("hits")->value() == 4; });
     co_await here.expected();
     co_await replace_both(here, one, two, first);
@@ -185,7 +185,7 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("an upgraded node reads a change in the old version", [&] { return new_value() == 3; });
     co_await here.expected();
-    upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
+    upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add_to_total(me, 4); });
     here.expect("all nodes can read the change of an upgraded node",
                 [&] { return old_value() == 7 && third->open<tally>("hits")->value() == 7; });
     co_await here.expected();
@@ -197,6 +197,12 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
                 [&] { return returned->open<tally>("hits")->value() == 7; });
     co_await here.expected();
     co_await finalize(here, returned);
+    here.expect("node 2 writes the new version", [&] {
+        const object_store& objects = unstable::objects(*upgraded);
+        return objects.is_current_everywhere(objects.types().at<tally>());
+    });
+    co_await here.expected();
+    upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("the new field arrives", [&] {
         return third->open<tally>("hits")->largest() == 4 && returned->open<tally>("hits")->largest() == 4;
     });
@@ -264,12 +270,12 @@ BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_while_its_upgrade_is_pendi
             [&](const object_type&) { return without_latest != 0; });
     };
     // Node 2 knows only the first version of the type, and node 3 knows neither version.
-    BOOST_TEST(select(2, 3).empty());
+    BOOST_TEST(!select(2, 3));
     BOOST_TEST(versions.unknown_to(type) == 3U);
     BOOST_TEST(versions.id_of(type) == type.previous_id());
-    BOOST_TEST(select(2, 0).empty());
+    BOOST_TEST(!select(2, 0));
     BOOST_TEST(versions.id_of(type) == type.previous_id());
-    BOOST_TEST(select(0, 0).size() == 1U);
+    BOOST_TEST(select(0, 0));
     BOOST_TEST(versions.id_of(type) == type.id());
 }
 

@@ -360,19 +360,17 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of
         found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_of_three) {
-    one.options.admits_restrictive_nodes = true;
-    restart(one, net::sim::ending::lost_power, 1s);
-    world.run_for(5s);
-    node_options settings = options(4, {"10.0.0.1:7000"});
-    settings.tuning.delta.frames.frame_bytes_max = 4096;
-    settings.tuning.store.key_bytes_max = settings.tuning.delta.frames.key_bytes_max = 64;
-    const test_node& plain = add(settings);
-    const user ann = lobby(one).join("Ann");
-    world.run_for(20s);
-    BOOST_TEST(lobby(plain).size() == 0U);
-    BOOST_TEST(scrape(*plain).value("phoenix_link_sessions_total") == 1);
-    BOOST_TEST(join_error(lobby(plain), "Bob").starts_with("presence: expected limits::frame_bytes_max"));
+BOOST_AUTO_TEST_CASE(nodes_whose_frames_are_too_small_for_presence_stay_linked) {
+    test_cluster small;
+    for (test_node& each : small.add_mesh(2)) {
+        each.options.tuning.delta.frames.frame_bytes_max = 4096;
+        each.options.tuning.store.key_bytes_max = each.options.tuning.delta.frames.key_bytes_max = 64;
+    }
+    small.settle();
+    BOOST_TEST(join_error(lobby(small[1]), "Bob").starts_with("presence: expected limits::frame_bytes_max"));
+    small.world.run_for(20s);
+    BOOST_TEST(lobby(small[2]).size() == 0U);
+    BOOST_TEST(scrape(*small[2]).value("phoenix_link_sessions_total") == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_page_that_does_not_continue_the_copy_is_refused) {

@@ -112,7 +112,7 @@ struct fetch_lab {
     int fetch(object_fetcher::purpose why, std::uint64_t settled) {
         const codec::object_request request = ask(why);
         for (std::optional now = net::monotonic_time(); now;) {
-            now = server.prepare_slices(request, {}, settled, *now);
+            now = server.prepare_slices(request, settled, *now);
         }
         const codec::frame answer = server.answer(request, {}, settled);
         fetcher.take(codec::decode<codec::object_copies>(answer.payload(), {}), {});

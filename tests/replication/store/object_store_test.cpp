@@ -142,11 +142,6 @@ BOOST_AUTO_TEST_CASE(local_changes_with_long_keys_are_refused_and_create_no_obje
     // Longer keys are accepted from other nodes, since those nodes may have a higher limit.
     objects.join(sets().id(), "123456789", set_of({"tea"}));
     BOOST_TEST(objects.read<text_set>("123456789").contains("tea"));
-    // A node calls limit_keys() when a member with a lower limit joins the cluster.
-    objects.limit_keys(4);
-    BOOST_TEST(!objects.can_change(sets(), "12345678"));
-    BOOST_TEST((refusal_of([&] { add(objects, "12345678", "milk"); }) == errc::limit_exceeded));
-    objects.limit_keys(100);
     BOOST_TEST(objects.can_change(sets(), "12345678"));
     BOOST_TEST(!objects.can_change(sets(), "123456789"));
 }
@@ -352,9 +347,6 @@ BOOST_AUTO_TEST_CASE(relocating_an_object_keeps_its_place_and_state_and_does_not
 BOOST_AUTO_TEST_CASE(an_object_with_unsent_changes_is_not_relocated) {
     object_store objects(types(), self);
     add(objects, "basket", "tea");
-    BOOST_TEST((objects.relocate(0) == nullptr));
-    objects.set_aside(*objects.sorted_pending().front());
-    objects.sweep_pending();
     BOOST_TEST((objects.relocate(0) == nullptr));
 }
 

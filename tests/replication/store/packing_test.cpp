@@ -231,9 +231,8 @@ BOOST_AUTO_TEST_CASE(an_object_is_not_packed_while_it_is_large_or_has_unsent_cha
     packing_store objects(0, 0);
     const std::string large(stored_object::packed_bytes_max, 'x');
     objects.add("basket", "tea");
-    objects.set_aside(*objects.sorted_pending().front());
-    objects.sweep_pending();
-    objects.rest();
+    while (objects.pack(objects.now) <= objects.now) {
+    }
     BOOST_TEST(!objects.at(0).is_packed());
     objects.add("basket", large);
     objects.rest();

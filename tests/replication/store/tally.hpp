@@ -32,6 +32,11 @@ public:
         return delta;
     }
 
+    /// Like add(), but leaves largest() as it is, so that the first version can express the change.
+    tally add_to_total(const crdt::replica_id& self, std::uint64_t amount) {
+        return tally(value_.increment(self, amount));
+    }
+
     tally apply(const crdt::replica_id& self, const operation& increment) {
         return add(self, static_cast<std::uint64_t>(std::get<0>(increment).amount));
     }

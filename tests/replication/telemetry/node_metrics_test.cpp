@@ -270,14 +270,6 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_is_expected_from_another_source,
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "3"}}) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_change_too_large_for_a_member_is_given_as_the_reason, two_nodes) {
-    one.options.admits_restrictive_nodes = true;
-    two.options.tuning.delta.frames.object_bytes_max = two.options.tuning.delta.frames.frame_bytes_max;
-    link();
-    write(1, two.options.tuning.delta.frames.object_bytes_max + 1);
-    BOOST_TEST(reaches("change_too_large"));
-}
-
 BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_restart, two_nodes) {
     one.options.links.compression = link_compression::zlib;
     link();

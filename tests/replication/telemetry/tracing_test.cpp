@@ -227,18 +227,6 @@ BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
     BOOST_TEST(all[2].has_event(R"("transfer_received","fields":{"node":2,"peer":1})"));
 }
 
-BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
-    traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& options) { options.tuning.delta.frames.object_bytes_max = 4096; });
-    all[1]->traced(context_of(1), [&] { all.put(1, std::string(5000, 'x'), "large"); });
-    all.add_traced(1, 2);
-    all.world.run_for(1s);
-    BOOST_TEST(all.steps(1, 1) == "changed, ended too_large");
-    BOOST_TEST(all.steps(1, 2) == delivered);
-    BOOST_TEST(all.steps(2, 1).empty());
-    BOOST_TEST(all[1].has_event(R"("too_large","fields":{"node":1,"key":"large","bytes":50)"));
-}
-
 BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_room_for_new_ones) {
     traced_cluster all(2, traced_cluster::shape::line,
                        [](node_options& options) { options.tracing.writes_max = 2; });

@@ -384,15 +384,13 @@ BOOST_AUTO_TEST_CASE(a_new_peer_is_accepted_whatever_its_time) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_upgrade_splits_cluster) {
-    // Nodes with different types and limits are linked, and each learns what the other one supports.
+    // Nodes with different types are linked, and each learns what the other one supports.
     meeting both;
     both.dialer_options.types = {{"counter", 1}, {"map", 7}};
-    both.dialer_options.frames.object_bytes_max = 4096;
     both.run();
     BOOST_TEST_REQUIRE(both.acceptors_peer.has_value());
     BOOST_TEST_REQUIRE(both.dialers_peer.has_value());
     BOOST_TEST((both.acceptors_peer->capabilities.types == std::vector<std::uint64_t>{1, 7}));
-    BOOST_TEST(both.acceptors_peer->capabilities.object_bytes_max == 4096U);
     BOOST_TEST((both.dialers_peer->capabilities.types == std::vector<std::uint64_t>{1, 2}));
 }
 

@@ -18,6 +18,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/kept.hpp>
@@ -444,6 +445,7 @@ private:
     }
 
     append_log append_slot(const replica_id& here, value_slot<Entry> entry) {
+        detail::expect_within_limit(entry);
         const position next{next_time(), here};
         append_log delta;
         delta.entries_.assign(next, entry);

@@ -12,6 +12,7 @@
 
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/operations.hpp>
@@ -43,6 +44,7 @@ public:
 
     extreme_register set(const replica_id& /*here*/, const Value& value) {
         detail::expect_ordered("set", value);
+        detail::expect_within_limit(value);
         extreme_register offered;
         offered.value_ = value;
         return delta_and_merge(offered);

@@ -16,6 +16,7 @@
 #include <phoenix/crdt/detail/keys_digest.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -47,6 +48,7 @@ public:
     /// Returns an empty delta if the element was present.
     grow_set add(const replica_id& /*here*/, const Element& element) {
         detail::expect_ordered("add", element);
+        detail::expect_within_limit(element);
         // Make the delta first: if a copy throws, this set must not keep an element that other replicas never get.
         grow_set delta;
         delta.elements_.insert(element);

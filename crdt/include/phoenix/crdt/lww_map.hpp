@@ -25,6 +25,7 @@
 #include <phoenix/crdt/detail/projected_iterator.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
@@ -140,6 +141,8 @@ public:
 
     lww_map put(const replica_id& here, const Key& key, const Value& value, const timestamp& time) {
         detail::expect_ordered("put", key);
+        detail::expect_within_limit(key);
+        detail::expect_within_limit(value);
         return take_new({key, {time, here}, value});
     }
 
@@ -151,6 +154,8 @@ public:
         const entry* const found = entries_.find(key);
         value_slot<Value> next = found != nullptr && found->value ? *found->value : value_slot<Value>();
         update_slot<Value>(next, std::forward<Edit>(edit));
+        detail::expect_within_limit(key);
+        detail::expect_within_limit(next);
         return take_new({key, {time, here}, std::move(next)});
     }
 

@@ -22,6 +22,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -88,6 +89,7 @@ public:
     using operation = std::variant<typename operations::set>;
 
     lww_register set(const replica_id& here, const Value& value, const timestamp& time) {
+        detail::expect_within_limit(value);
         lww_register written;
         written.value_ = value;
         written.stamp_ = {time, here};
@@ -102,6 +104,7 @@ public:
         written.is_tombstone_ = false;
         written.bytes_.update(written.value_ ? *written.value_ : written.value_.emplace(),
                               std::forward<Edit>(edit));
+        detail::expect_within_limit(written.value_);
         written.stamp_ = {time, here};
         return delta_and_merge(written);
     }

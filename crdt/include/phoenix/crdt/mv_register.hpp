@@ -15,6 +15,7 @@
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
 #include <phoenix/crdt/detail/siblings.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/operations.hpp>
@@ -139,6 +140,7 @@ public:
 
 private:
     void put(value_slot<Value>&& value) {
+        detail::expect_within_limit(value);
         value_slot<Value> copy = value;
         const detail::compact_dot minted = edit_.mint();
         clear();

@@ -27,6 +27,7 @@
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/store_view.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 
 #include <algorithm>
@@ -268,16 +269,14 @@ public:
     template <class Change>
     void update(detail::sought<Key> key, Change&& change) {
         detail::expect_ordered("update", key);
-        mine_.inner_.update(key, edit_.mine, [&](Child& mine) {
-            delta_.inner_.update(key, edit_.delta,
-                                 [&](Child& delta) { change(typename Child::editor(mine, delta, edit_)); });
-        });
+        detail::expect_within_limit(key);
+        edit_child(key, change);
     }
 
     /// Does nothing if the key is absent.
     void remove(detail::sought<Key> key) {
         if (mine_.contains(key)) {
-            update(key, [](auto&& child) { detail::reset(child); });
+            edit_child(key, [](auto&& child) { detail::reset(child); });
         }
     }
 
@@ -329,6 +328,14 @@ public:
     }
 
 private:
+    template <class Change>
+    void edit_child(detail::sought<Key> key, Change&& change) {
+        mine_.inner_.update(key, edit_.mine, [&](Child& mine) {
+            delta_.inner_.update(key, edit_.delta,
+                                 [&](Child& delta) { change(typename Child::editor(mine, delta, edit_)); });
+        });
+    }
+
     or_map_store& mine_;
     or_map_store& delta_;
     detail::causal_edit& edit_;

@@ -18,6 +18,7 @@
 #include <phoenix/crdt/detail/dot_set.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/operations.hpp>
 
@@ -164,6 +165,7 @@ private:
 template <map_key Element>
 void or_set_store<Element>::editor::add(detail::sought<Element> element) {
     detail::expect_ordered("add", element);
+    detail::expect_within_limit(element);
     const detail::compact_dot minted = edit_.mint();
     mine_.inner_.put(element, minted, edit_.mine,
                      [this](detail::compact_dot each) { edit_.supersede(each); });
@@ -194,6 +196,7 @@ public:
 template <map_key Element>
 or_set<Element> or_set<Element>::add(const replica_id& here, const Element& element) {
     detail::expect_ordered("add", element);
+    detail::expect_within_limit(element);
     return this->put_new_dot(here, element);
 }
 

@@ -24,6 +24,7 @@
 #include <phoenix/crdt/detail/dot_fun.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/detail/siblings.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/kept.hpp>
@@ -299,6 +300,7 @@ private:
     /// Calls take_away() to remove the values that are being replaced, then stores `written` under a new dot.
     template <class TakeAway>
     void put(detail::stamped<Value>&& written, TakeAway&& take_away) {
+        detail::expect_within_limit(written.value);
         detail::stamped<Value> copy = written;
         const detail::compact_dot minted = edit_.mint();
         take_away();

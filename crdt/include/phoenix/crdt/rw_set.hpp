@@ -27,6 +27,7 @@
 #include <phoenix/crdt/detail/projected_iterator.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/operations.hpp>
 
@@ -164,7 +165,10 @@ public:
     editor(rw_set_store& mine, rw_set_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    void add(const Element& element) { write(element, &detail::rw_element::adds); }
+    void add(const Element& element) {
+        detail::expect_within_limit(element);
+        write(element, &detail::rw_element::adds);
+    }
 
     /// Removing an absent element has an effect too: it wins over concurrent additions.
     void remove(const Element& element) { write(element, &detail::rw_element::removes); }

@@ -34,6 +34,7 @@
 #include <phoenix/crdt/detail/sequence_state.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/kept.hpp>
 
 #include <boost/container/vector.hpp>
@@ -338,6 +339,7 @@ template <class Value>
 sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint64_t index,
                                                std::span<const stored> values) {
     check_range(index, 0);
+    detail::expect_within_limit(values);
     sequence delta;
     if (values.empty()) {
         return delta;

@@ -18,6 +18,7 @@
 #include <phoenix/crdt/detail/keys_digest.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -53,6 +54,7 @@ public:
     /// Does nothing and returns an empty delta if the element is present or was removed.
     two_phase_set add(const replica_id& /*here*/, const Element& element) {
         detail::expect_ordered("add", element);
+        detail::expect_within_limit(element);
         two_phase_set delta;
         // Make the delta first. If copying throws, this set must not keep an element that other replicas never get.
         delta.live_.insert(element);

@@ -148,7 +148,8 @@ public:
 class causal_service final : public builtin_protocol {
 public:
     /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
-    explicit causal_service(handler& receiver, const causal_options& options = {});
+    explicit causal_service(handler& receiver, const causal_options& options = {},
+                            std::size_t frame_bytes_max = codec::limits().frame_bytes_max);
     ~causal_service() override;
 
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.

@@ -487,8 +487,9 @@ private:
 /// A typed handle on one object of a client. For a crdt::expiring<Value>, it reads and changes the inner Value.
 ///
 /// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
-/// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
-/// one has errc::level_not_met, and an unknown one net::errc::timed_out, errc::closed or errc::interrupted.
+/// write has the error errc::unavailable if it may succeed later, errc::limit_exceeded if it is too large, and
+/// errc::invalid_request otherwise. An unconfirmed one has errc::level_not_met, and an unknown one
+/// net::errc::timed_out, errc::closed or errc::interrupted.
 template <detail::checked_crdt T>
 class client_object {
 public:

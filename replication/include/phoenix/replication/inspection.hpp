@@ -60,7 +60,6 @@ struct admin_options {
     /// Name and secret of the node's cluster.
     std::string cluster;
     std::string secret;
-    codec::limits frames = {};
     /// Timeout for connecting, and for each answer.
     net::nanoseconds deadline = std::chrono::seconds(20);
     /// With TLS, the certificate needs the URI phoenix://CLUSTER/admin. An admin client watches no files.

@@ -374,7 +374,8 @@ private:
             try {
                 change(state, delta);
             } catch (const std::system_error& e) {
-                if (detail::is_specific_to_replica(e.code()) && crdt::is_bottom(delta)) {
+                if ((detail::is_specific_to_replica(e.code()) || e.code() == errc::limit_exceeded) &&
+                    crdt::is_bottom(delta)) {
                     throw detail::refused_edit(e);
                 }
                 failure = std::current_exception();

@@ -272,9 +272,7 @@ public:
     /// The first address of node_options::listen, with the port that the kernel chose; empty if there is none.
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
-    /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the
-    /// mark.
+    /// Sends all local changes without further delay, and returns a mark that identifies them.
     [[nodiscard]] write_mark mark();
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
@@ -294,8 +292,7 @@ public:
 
     /// Returns a token for everything that was written or could be read on this node so far.
     /// It covers only ordinary objects. Requests to a keyspace extend a token by themselves (request_options).
-    /// Never call it within batch(). Throws errc::limit_exceeded while a change is too large to be sent,
-    /// and errc::unsupported_type while one needs a version of its type that a member lacks.
+    /// Never call it within batch().
     [[nodiscard]] causal_token token();
 
     /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.
@@ -306,9 +303,8 @@ public:
     [[nodiscard]] net::task<result<>> reach(const causal_token& token, net::nanoseconds timeout);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
-    /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails, or
-    /// while a change is withheld (docs/reference/guarantees.md, "Withheld changes"). The changes then stay in memory.
-    /// Throws errc::invalid_options if node_options::directory is empty.
+    /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails. The
+    /// changes then stay in memory. Throws errc::invalid_options if node_options::directory is empty.
     [[nodiscard]] net::task<result<>> until_durable();
 
     /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers'

@@ -103,6 +103,7 @@ public:
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
     /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
     /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made until then stay.
+    /// A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
     template <class Change>
     void update(Change&& change) {
         store_->check_memory();

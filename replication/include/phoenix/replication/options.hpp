@@ -373,8 +373,7 @@ struct node_options {
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until remove_member() removes it. New object types and higher limits are used once all members support
-    /// them.
+    /// member until remove_member() removes it. New object types are used once all members support them.
     std::vector<node_id> members = {};
     /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread
     /// over as many zones as possible. Without a name, the node counts as a zone of its own.
@@ -407,7 +406,7 @@ struct node_options {
     /// The settings of your program that must be equal on all nodes, as a readable text of at most 4,096 bytes. Nodes
     /// with different texts refuse each other, and log both. An empty text is not compared. The text is not stored.
     std::string shared_settings = {};
-    /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
+    /// Admits newcomers that lack a type that all members have. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
     /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a

@@ -156,7 +156,7 @@ public:
 
     /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, and the
     /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
-    /// its unacknowledged frames. A frame that is larger than link_peer::capabilities.frame_bytes_max is not sent: the
+    /// its unacknowledged frames. A frame that is larger than tuning.delta.frames.frame_bytes_max is not sent: the
     /// node logs an error instead.
     void send(link_id link, codec::frame frame);
 

@@ -56,8 +56,8 @@ struct gc_status {
     std::size_t removed_objects = 0;
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
-    /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
-    /// node to send or receive. If objects are pinned and no collection is overdue, this is
+    /// cases: the node is sending or receiving a state transfer, its disk lags behind, or its version of a type
+    /// cannot hold some changes. If objects are pinned and no collection is overdue, this is
     /// one of the former members that may return.
     node_id blocked_by = 0;
     /// The time since the present collection began, or since objects were pinned. A collection usually takes some
@@ -263,7 +263,6 @@ enum class lag_reason : std::uint8_t {
     other_source,       ///< the peer gets the batches from another node, and has not reported them yet
     pacing,             ///< local changes are being collected into a batch (tuning.delta.batch_interval_min)
     receiving_transfer, ///< nothing holds this node up, but it is receiving a state transfer from the peer
-    change_too_large,   ///< a local change is held back, because it is larger than a member accepts
     window_full,        ///< the peer acknowledges too slowly (tuning.delta.window_bytes)
     socket_full,        ///< the network is too slow, or the peer does not read
     needs_transfer, ///< the peer lacks batches that cannot be sent, and has not requested a transfer from this node
@@ -669,8 +668,7 @@ struct logged_update {
     /// The cluster time of the turn in which the write was made, in microseconds since 1970.
     std::uint64_t time_us = 0;
     /// The logical clock: a node has this write once the entry for `origin` in its version vector has reached `batch`.
-    /// Together, `origin` and `batch` form a write_mark. `batch` is 0 as long as the write is in no batch. The clock
-    /// does not cover a change that is too large to be sent.
+    /// Together, `origin` and `batch` form a write_mark. `batch` is 0 as long as the write is in no batch.
     crdt::replica_id origin;
     std::uint64_t batch = 0;
 };

@@ -333,13 +333,12 @@ enum class trace_step : std::uint8_t {
     forwarded,    ///< this node has asked `peer`, a replica of a keyspace or a field, to make the write
 };
 
-/// The outcome of a trace, not of its write: replication continues in any case, unless the write is too large.
+/// The outcome of a trace, not of its write: replication continues in any case.
 enum class trace_outcome : std::uint8_t {
     ok,        ///< all peers that were linked have acknowledged the write, or a forwarded write was made
     no_peer,   ///< no peer was linked when the batch was made
     link_lost, ///< a link went down before the acknowledgement arrived
     transfer,  ///< a peer gets a state transfer instead of the batch
-    too_large, ///< a change is larger than a member accepts, and is held back
     limit,     ///< trace_options::writes_max writes are being traced already
     timeout,   ///< trace_options::timeout has passed
     stopped,   ///< the node has stopped

@@ -196,9 +196,11 @@ template <class T>
 class type_registry {
 public:
     /// Registers T. `Previous` is the C++ type of the preceding version, if the two convert to each other with
-    /// static_cast. These conversions must preserve joins. Throws errc::invalid_options if `version` is 0, if
-    /// `Previous` is given for version 1, if the name or the type is already registered, or if the name is empty or
-    /// longer than 200 bytes.
+    /// static_cast. These conversions must preserve joins. Until the upgrade is finalized, a write throws
+    /// errc::unsupported_type and changes nothing if the cast to `Previous` throws or loses information.
+    ///
+    /// Throws errc::invalid_options if `version` is 0, if `Previous` is given for version 1, if the name or the type is
+    /// already registered, or if the name is empty or longer than 200 bytes.
     template <class T, class Previous = void>
     void add(std::string name, std::uint32_t version = 1, durability kept = durability::interval) {
         if constexpr (detail::mergeable<T>) {
@@ -215,13 +217,12 @@ public:
             const auto down = [](const stored_type<T>& state) {
                 return static_cast<stored_type<Previous>>(state);
             };
-            insert<T>(std::move(name), version, kept, conversion_of<T, Previous, true>(up, down));
+            insert<T>(std::move(name), version, kept, conversion_of<T, Previous>(up, down));
         }
     }
 
     /// Like the function above, with two functions that convert the values, the keys or the whole state
-    /// (crdt/convert.hpp). They must be deterministic, and `down(up(old))` must equal `old`. Until the upgrade is
-    /// finalized, a write throws errc::unsupported_type and changes nothing if `down` throws or loses information.
+    /// (crdt/convert.hpp). They must be deterministic, and `down(up(old))` must equal `old`.
     template <crdt::delta_crdt T, crdt::delta_crdt Previous, class Up, class Down>
     void add(std::string name, std::uint32_t version, Up up, Down down,
              durability kept = durability::interval) {
@@ -232,7 +233,7 @@ public:
         const auto state_down = [down](const stored_type<T>& state) {
             return crdt::convert<stored_type<Previous>>(state, down);
         };
-        insert<T>(std::move(name), version, kept, conversion_of<T, Previous, false>(state_up, state_down));
+        insert<T>(std::move(name), version, kept, conversion_of<T, Previous>(state_up, state_down));
     }
 
     /// Registers T with its default_name() and default_version().
@@ -320,9 +321,9 @@ private:
         requires requires { typename T::wrapped_type; }
     struct described<T> : std::type_identity<typename T::wrapped_type> {};
 
-    template <class T, class Previous, bool Withholds, class Up, class Down>
+    template <class T, class Previous, class Up, class Down>
     [[nodiscard]] static std::unique_ptr<const type_conversion> conversion_of(Up up, Down down) {
-        using conversion = typed_conversion<stored_type<T>, stored_type<Previous>, Up, Down, Withholds>;
+        using conversion = typed_conversion<stored_type<T>, stored_type<Previous>, Up, Down>;
         return std::unique_ptr<const type_conversion>(
             new conversion(detail::shape_of<typename described<Previous>::type>(), up, down));
     }

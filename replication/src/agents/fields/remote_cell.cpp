@@ -235,6 +235,7 @@ void remote_cell::prepare_draft(const cell_report& loan) {
             field_.stored->create({})->write_state(state);
         }
         draft_ = std::make_unique<object_store>(own.types(), loan.version.copy, own.options());
+        draft_->limit_values(own.value_limit().bytes_max);
         draft_->restore(decode(state.bytes(), view_of(loan.start)));
     }
     draft_->select_versions([](std::uint64_t /*type*/) { return node_id(); },

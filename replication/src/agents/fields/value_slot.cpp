@@ -18,6 +18,14 @@ namespace {
 
 using value_cells = cell_type_of<value_register>;
 
+void refuse_large_value(const object_store& store, const encoded_value& value) {
+    try {
+        store.value_limit().check(value.size());
+    } catch (const std::system_error& e) {
+        throw refusal(e.code(), e.what());
+    }
+}
+
 /// Precondition: the source is in the store or in the group.
 [[nodiscard]] resolved_value resolve_at(const field_source& source, const field_slot& slot) {
     const value_rules& rules = slot.definition().values;
@@ -148,6 +156,7 @@ void any_value_slot::any_operation::apply_to_merged(const cell_change& context) 
     if (!is_modification) {
         return;
     }
+    refuse_large_value(context.store, after);
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<merged_value>>(slot_.key(), [&](const cell<merged_value>::editor& target) {
         target.change(context.now, context.deadline, context.time,
@@ -169,6 +178,7 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
     if (!is_modification) {
         return;
     }
+    refuse_large_value(context.store, next.bytes);
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
         target.change(

@@ -93,8 +93,6 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
             obstacle = needs_traits;
         } else if (!restorer->second.is_idempotent && rules.ticket == 0) {
             obstacle = "it is not idempotent at a replica: call enable_restore() alike on all members";
-        } else if (saved.state.size() > store.delta_bytes_max()) {
-            obstacle = "the object is too large for one write";
         } else {
             // Checked first, so that an object is not removed without being written again.
             store.check_memory();

@@ -10,7 +10,9 @@ namespace phoenix::replication {
 
 causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>& handler) {
     services_->keep(handler);
-    const auto added = std::make_shared<causal::causal_service>(*handler, services_->options().tuning.causal);
+    const auto added =
+        std::make_shared<causal::causal_service>(*handler, services_->options().tuning.causal,
+                                                 services_->options().tuning.delta.frames.frame_bytes_max);
     admin_.add_service(added);
     return *added;
 }

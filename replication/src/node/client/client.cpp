@@ -24,7 +24,6 @@ void client_options::validate() const {
     expect(prefixes.size() <= (keyspace.empty() || keyspace == agent_fields ? 0 : limits::prefixes_max),
            "prefixes", "at most 16 prefixes, and none without `keyspace` or with `agent_fields`");
     detail::client_session_options(*this).validate("client_options");
-    naming_option("client_options::tuning.frames", [this] { tuning.frames.validate(); });
     detail::handshake_of(*this, type_registry()).validate("client_options");
 }
 

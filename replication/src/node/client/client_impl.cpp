@@ -52,6 +52,8 @@ void set_client_level(codec::client_write& message, consistency_level wanted, ne
         return {outcome::unconfirmed, errc::level_not_met, answer.reason};
     case codec::client_outcome::invalid:
         return result<>::rejected(errc::invalid_request, answer.reason);
+    case codec::client_outcome::too_large:
+        return result<>::rejected(errc::limit_exceeded, answer.reason);
     case codec::client_outcome::unavailable:
         return result<>::rejected(errc::unavailable, answer.reason);
     case codec::client_outcome::unknown:
@@ -70,8 +72,6 @@ handshake_options handshake_of(const client_options& options, const type_registr
                          .software = "phoenix client",
                          .security = options.security};
     as_node.tuning.session = options.tuning.session;
-    as_node.tuning.delta.frames = options.tuning.frames;
-    as_node.tuning.delta.window_bytes = options.tuning.frames.frame_bytes_max;
     return handshake_of(as_node, types, {node_id(codec::client_node), 1});
 }
 
@@ -84,7 +84,7 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
       session_options_(client_session_options(options_)), identity_(handshake_of(options_, types_)),
       credentials_(credentials_of(identity_)),
       handshaker_(owner, identity_, session_options_, *this, counters_, credentials_.get()),
-      copy_(types_, options_.tuning.frames,
+      copy_(types_,
             [this](object_store& complete) {
                 complete.set_wall_clock([this] { return cluster_time(); });
                 complete.set_packing_alert([this] { tidy_due_.set(); });
@@ -164,7 +164,7 @@ void client_impl::record_failure(const std::string& address, const std::exceptio
 net::task<> client_impl::run_link(net::endpoint address) {
     std::unique_ptr<transport> connection = co_await net::with_deadline(
         connect_socket(address, session_options_.stream), session_options_.connect_deadline);
-    frame_stream stream(std::move(connection), options_.tuning.frames);
+    frame_stream stream(std::move(connection), codec::limits());
     const handshaker::admission anyone;
     const greeting met = co_await handshaker_.greet(stream, handshake::side::dialer, 0, anyone);
     if (!met.welcomed) {
@@ -175,7 +175,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
-    frames_ = lowered(options_.tuning.frames, link.peer().capabilities);
+    frames_ = link.peer().frames;
     received_frames_ = 0;
     link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
     const codec::client_subscribe wanted{options_.whole_states, options_.keyspace, options_.keys,
@@ -231,9 +231,9 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
     const bool is_answer = kind == codec::state_digest::kind || kind == codec::merkle_reply::kind ||
                            kind == codec::object_copies::kind;
     if (kind == codec::client_objects::kind) {
-        receive_objects(codec::decode<codec::client_objects>(frame, options_.tuning.frames));
+        receive_objects(codec::decode<codec::client_objects>(frame, frames_));
     } else if (kind == codec::client_result::kind) {
-        receive_result(codec::decode<codec::client_result>(frame, options_.tuning.frames));
+        receive_result(codec::decode<codec::client_result>(frame, frames_));
     } else if (is_answer && repair_ != nullptr) {
         repair_->receive(frame);
         answered_.set();
@@ -430,7 +430,7 @@ void client_impl::send_queued() {
         try {
             frame = codec::encode(message, frames_);
         } catch (const std::system_error& e) {
-            next->result = codec::client_result{next->number, codec::client_outcome::invalid, e.what()};
+            next->result = codec::client_result{next->number, codec::client_outcome::too_large, e.what()};
             next->ended.set();
             continue;
         }

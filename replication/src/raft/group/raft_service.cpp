@@ -418,12 +418,11 @@ std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
 
 void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const node_id node = peer.replica.node;
-    const codec::limits needed;
-    const bool has_small_frames = peer.capabilities.frame_bytes_max < needed.frame_bytes_max;
+    const bool has_small_frames = !context_->options.has_full_frames;
     context_->cluster.link_up(link, node,
                               !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
     if (has_small_frames) {
-        unfit_peers_.emplace(link, peer);
+        has_unusable_link_ = true;
         return;
     }
     context_->routes.link_up(node);
@@ -433,7 +432,6 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
 
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     context_->cluster.link_down(link);
-    unfit_peers_.erase(link);
     if (const std::optional<node_id> node = context_->links.node_of(link)) {
         context_->routes.link_down(*node);
         context_->links.remove(link);
@@ -502,14 +500,11 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
         return;
     }
     if (is_running()) {
-        for (; !unfit_peers_.empty(); unfit_peers_.erase(unfit_peers_.begin())) {
-            const link_peer& peer = unfit_peers_.begin()->second;
+        if (std::exchange(has_unusable_link_, false)) {
             context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
-                               fmt::format("node {} cannot take part in Raft groups: expected it to accept "
-                                           "frames of {} bytes, found {}",
-                                           peer.replica.node, codec::limits().frame_bytes_max,
-                                           peer.capabilities.frame_bytes_max),
-                               {{"peer", peer.replica.node}});
+                               fmt::format("Raft groups cannot reach other nodes: raise "
+                                           "tuning.delta.frames.frame_bytes_max to {} on all members",
+                                           codec::limits().frame_bytes_max));
         }
         runner_->tick(now);
     }

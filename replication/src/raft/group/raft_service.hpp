@@ -148,8 +148,8 @@ private:
     std::map<std::uint64_t, std::unique_ptr<hosted_group>> groups_;
     /// Null unless run() has read the directory.
     group_runner* runner_ = nullptr;
-    /// The peers whose frames are too small for Raft, until that is logged.
-    std::map<link_id, link_peer> unfit_peers_;
+    /// True if a link has come up whose frames are too small for Raft, until that is logged.
+    bool has_unusable_link_ = false;
     /// Set by the first group, and by the first question of a peer.
     net::event is_wanted_;
     net::event has_groups_;

@@ -15,6 +15,8 @@ struct service_settings : service_options {
     /// As in node_options.
     std::size_t bootstrap_expect = 0;
     net::nanoseconds bootstrap_delay = {};
+    /// False if the limits of the cluster do not allow frames of the default size, which Raft needs.
+    bool has_full_frames = true;
     /// If not empty, the service creates `directory` in this directory.
     std::string parent = {};
 

@@ -48,8 +48,9 @@ struct causal_service::parts {
     std::optional<std::tuple<std::uint64_t, std::uint64_t, codec::node_phase>> handled;
 };
 
-causal_service::causal_service(handler& receiver, const causal_options& options)
-    : parts_(std::make_unique<parts>(receiver, options)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
+causal_service::causal_service(handler& receiver, const causal_options& options, std::size_t frame_bytes_max)
+    : parts_(std::make_unique<parts>(receiver, options)),
+      frame_bytes_max_(std::min<std::size_t>(frame_bytes_max, codec::limits().frame_bytes_max)) {
     options.validate();
 }
 
@@ -168,7 +169,6 @@ void causal_service::observe_node() {
     }
     parts_->shared.self = *node_self_;
     parts_->stability.observe(listed);
-    frame_bytes_max_ = listed.lowest_limits({}).frame_bytes_max;
     const auto own = listed.rows().find(node_self_->node);
     is_fenced_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
     parts_->observed = listed.changes().count();
@@ -176,9 +176,7 @@ void causal_service::observe_node() {
 
 void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     ++parts_->events;
-    parts_->shared.links.emplace(
-        link,
-        detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
+    parts_->shared.links.emplace(link, detail::causal_link{peer.replica, frame_bytes_max_, peer.backlog});
     parts_->shared.linked.insert(peer.replica);
     parts_->observed.reset();
     parts_->reports.link_up(link);

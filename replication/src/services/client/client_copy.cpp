@@ -7,10 +7,8 @@
 
 namespace phoenix::replication {
 
-client_copy::client_copy(const type_registry& types, const codec::limits& frames,
-                         completion_handler on_complete)
-    : types_(types), on_complete_(std::move(on_complete)), current_(make_store()), next_(make_store()),
-      reader_(frames) {}
+client_copy::client_copy(const type_registry& types, completion_handler on_complete)
+    : types_(types), on_complete_(std::move(on_complete)), current_(make_store()), next_(make_store()) {}
 
 std::unique_ptr<object_store> client_copy::make_store() const {
     return std::make_unique<object_store>(types_, crdt::replica_id{node_id(codec::client_node), 1});

@@ -25,7 +25,7 @@ public:
     using completion_handler = std::function<void(object_store&)>;
 
     /// `types` must outlive the copy. `on_complete` may be empty.
-    client_copy(const type_registry& types, const codec::limits& frames, completion_handler on_complete);
+    client_copy(const type_registry& types, completion_handler on_complete);
 
     /// The last complete copy; empty before the first. Valid until a further copy is complete.
     [[nodiscard]] object_store& objects() const noexcept { return *current_; }

@@ -56,10 +56,13 @@ constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
     return write.is_durable ? wanted.durable() : wanted;
 }
 
-/// True if the same write may succeed later, or at another member.
-[[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
-    return code == error_kind::try_later || code == error_kind::stopped || code == errc::interrupted ||
-           code == net::errc::timed_out;
+[[nodiscard]] codec::client_outcome outcome_of_refusal(const std::error_code& code) noexcept {
+    if (code == error_kind::try_later || code == error_kind::stopped || code == errc::interrupted ||
+        code == net::errc::timed_out) {
+        // The same write may succeed later, or at another member.
+        return codec::client_outcome::unavailable;
+    }
+    return code == errc::limit_exceeded ? codec::client_outcome::too_large : codec::client_outcome::invalid;
 }
 
 [[nodiscard]] codec::client_outcome outcome_for_client(const result<>& status) noexcept {
@@ -69,8 +72,7 @@ constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
     case outcome::unconfirmed:
         return codec::client_outcome::unconfirmed;
     case outcome::rejected:
-        return is_temporary_refusal(status.error) ? codec::client_outcome::unavailable
-                                                  : codec::client_outcome::invalid;
+        return outcome_of_refusal(status.error);
     case outcome::unknown:
         break;
     }
@@ -238,7 +240,7 @@ codec::client_result client_server::apply(const codec::client_write& write) {
         objects_.check_change(*type, write.key);
         handler->second(write);
     } catch (const std::system_error& e) {
-        return {write.number, is_temporary_refusal(e.code()) ? unavailable : invalid, e.what()};
+        return {write.number, outcome_of_refusal(e.code()), e.what()};
     }
     return {write.number};
 }
@@ -342,7 +344,7 @@ void client_server::begin_stream(net::monotonic_time now, client_link& link) {
         if (source == nullptr) {
             source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
         }
-        link.stream.emplace(std::move(source), link.capabilities, wanted.whole_states);
+        link.stream.emplace(std::move(source), frames_, link.capabilities.types, wanted.whole_states);
         return;
     }
     if (link.selection == nullptr) {
@@ -363,8 +365,8 @@ void client_server::begin_stream(net::monotonic_time now, client_link& link) {
         link.selection = std::make_unique<client_selection>(std::move(copy), wanted, link.capabilities);
     }
     if (link.selection->has_loaded()) {
-        link.stream.emplace(link.selection->copy().source(), link.capabilities, wanted.whole_states,
-                            link.selection->topics());
+        link.stream.emplace(link.selection->copy().source(), frames_, link.capabilities.types,
+                            wanted.whole_states, link.selection->topics());
     }
 }
 

@@ -17,10 +17,6 @@ void copy_reader::assemble(codec::client_objects& message) {
             throw_error(errc::protocol_violation, "expected the next part of " + quote_key(partial_->key) +
                                                       ", found another entry or none");
         }
-        if (partial_->state.size() + entries[0].state.size() > object_bytes_max_) {
-            throw_error(errc::protocol_violation, fmt::format("expected at most {} bytes of {}, found more",
-                                                              object_bytes_max_, quote_key(partial_->key)));
-        }
         partial_->state.insert(partial_->state.end(), entries[0].state.begin(), entries[0].state.end());
         entries[0] = std::move(*partial_);
         partial_.reset();

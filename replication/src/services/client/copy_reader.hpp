@@ -17,8 +17,6 @@ namespace phoenix::replication {
 
 class copy_reader {
 public:
-    explicit copy_reader(const codec::limits& frames) noexcept : object_bytes_max_(frames.object_bytes_max) {}
-
     /// Prepares for another stream.
     void reset() noexcept {
         partial_.reset();
@@ -41,7 +39,6 @@ public:
                                                     const codec::copy_entry& entry);
 
 private:
-    const std::uint64_t object_bytes_max_;
     std::optional<codec::copy_entry> partial_;
     /// The slices that are to replace an object; null if there are none.
     std::unique_ptr<stored_object> staged_;

@@ -14,24 +14,13 @@ namespace {
 constexpr std::size_t copy_steps_max = 512;
 constexpr std::size_t copy_frame_bytes = 64UL * 1024;
 
-[[nodiscard]] codec::limits limits_of_client(const codec::member& capabilities) noexcept {
-    codec::limits bounds;
-    const auto adopt = [](auto& limit, auto announced) {
-        limit = announced != 0 ? announced : limit;
-    };
-    adopt(bounds.frame_bytes_max, capabilities.frame_bytes_max);
-    adopt(bounds.entries_max, capabilities.entries_max);
-    adopt(bounds.key_bytes_max, capabilities.key_bytes_max);
-    adopt(bounds.object_bytes_max, capabilities.object_bytes_max);
-    return bounds;
-}
-
 } // namespace
 
-copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities,
-                         bool whole_states, std::optional<topic_set> selected)
-    : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
-      whole_states_(whole_states), next_erasure_(source_->erasures_end()), selected_(std::move(selected)) {}
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds,
+                         std::vector<std::uint64_t> types, bool whole_states,
+                         std::optional<topic_set> selected)
+    : source_(std::move(source)), types_(std::move(types)), bounds_(bounds), whole_states_(whole_states),
+      next_erasure_(source_->erasures_end()), selected_(std::move(selected)) {}
 
 copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds)
     : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),
@@ -206,18 +195,14 @@ void copy_stream::commit_slices(const stored_object& object, std::uint64_t versi
     }
 }
 
-void copy_stream::check_limits(const unsent_entry& entry) const {
+void copy_stream::check_key(const unsent_entry& entry) const {
     constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
-    const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
-        if (size > limit) {
-            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most "
-                                                          "{} bytes, found {}: raise the client's limits",
-                                                          quote_key(entry.key), part, limit, size));
-        }
-    };
-    expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
-           entry.key.size());
-    expect("state", bounds_.object_bytes_max, entry.state != nullptr ? entry.state->size() : 0);
+    if (const std::size_t limit = bounds_.frame_bytes_max - overhead; entry.key.size() > limit) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("sending {} to a subscriber: expected a key of at most {} "
+                                "bytes, found {}: raise tuning.delta.frames.frame_bytes_max",
+                                quote_key(entry.key), limit, entry.key.size()));
+    }
 }
 
 void copy_stream::append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message) {
@@ -246,7 +231,7 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
         if (!entry_) {
             continue;
         }
-        check_limits(*entry_);
+        check_key(*entry_);
         bytes += codec::copy_entry::fixed_bytes + entry_->key.size();
         if (bytes >= bounds_.frame_bytes_max) {
             break;

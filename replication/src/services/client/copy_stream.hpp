@@ -1,6 +1,6 @@
 // Sends the objects of a store to one client: first all of them, then those that have changed.
 //
-//   copy_stream stream(source, capabilities, false);
+//   copy_stream stream(source, frames, types, false);
 //   stream.request(objects.changes());
 //   while (stream.can_send(window)) {
 //       if (auto frame = stream.next(window)) { send(*frame); }
@@ -34,9 +34,9 @@ public:
     /// Returns true if the stream may keep a state until it is sent.
     using admission = std::function<bool(const copy_source::encoding&)>;
 
-    /// `capabilities` has the client's types and limits. With `selected`, all other objects are left out.
-    copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities, bool whole_states,
-                std::optional<topic_set> selected = {});
+    /// `types` are those that the client can read. With `selected`, all other objects are left out.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds,
+                std::vector<std::uint64_t> types, bool whole_states, std::optional<topic_set> selected = {});
 
     /// A stream of only those objects that select() names.
     copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds);
@@ -128,7 +128,7 @@ private:
     void commit_slices(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
     static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);
-    void check_limits(const unsent_entry& entry) const;
+    void check_key(const unsent_entry& entry) const;
 
     std::shared_ptr<copy_source> source_;
     std::vector<std::uint64_t> types_;

@@ -2,7 +2,7 @@
 //
 //   const auto copy = std::make_shared<followed_copy>(keyspace, bytes_max, wake);      // shared by the clients
 //   client_selection selection(copy, subscribed, capabilities);                   // one for each client
-//   if (selection.has_loaded()) { stream.emplace(copy->source(), capabilities, false, selection.topics()); }
+//   if (selection.has_loaded()) { stream.emplace(copy->source(), frames, types, false, selection.topics()); }
 //
 // Not thread-safe.
 #pragma once

@@ -385,7 +385,7 @@ void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const 
         has_work_ = true;
         return;
     }
-    if (lowered(frames_, peer.capabilities).frame_bytes_max < codec::presence_frame_bytes_min) {
+    if (frames_.frame_bytes_max < codec::presence_frame_bytes_min) {
         return;
     }
     link_state& added = links_.emplace(link, link_state{peer}).first->second;
@@ -695,8 +695,7 @@ bool presence_service::serve(net::monotonic_time now, link_id link, link_state& 
     const codec::presence_fetch& asked = to.requests.front();
     const auto found = owners_.find(from_wire(asked.owner));
     const std::size_t bytes_max =
-        std::min<std::size_t>(presence_page_bytes, lowered(frames_, to.peer.capabilities).frame_bytes_max) -
-        codec::presence_overhead_bytes;
+        std::min<std::size_t>(presence_page_bytes, frames_.frame_bytes_max) - codec::presence_overhead_bytes;
     out.send(link, codec::encode(found != owners_.end() ? found->second.entries.page_for(asked, bytes_max)
                                                         : codec::presence_page{asked.owner, asked.number},
                                  frames_));

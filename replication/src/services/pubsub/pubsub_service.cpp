@@ -144,7 +144,7 @@ std::uint64_t pubsub_service::bulk_window() const noexcept {
 }
 
 void pubsub_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    if (lowered(frames_, peer.capabilities).frame_bytes_max >= codec::presence_frame_bytes_min) {
+    if (frames_.frame_bytes_max >= codec::presence_frame_bytes_min) {
         const bool never_confirms = (peer.features & codec::feature::no_pubsub) != 0;
         links_.emplace(link, link_state{.peer = peer, .is_late = never_confirms});
     }
@@ -241,13 +241,12 @@ void pubsub_service::send_packets(net::monotonic_time now, protocol_output& out)
     }
     for (auto& [link, outboxes] : waiting) {
         const link_peer& peer = links_.at(link).peer;
-        const codec::limits frames = lowered(frames_, peer.capabilities);
         std::size_t queued = queued_publications(peer);
         const net::nanoseconds pause = queued < publication_window ? sending_pause : blocked_pause;
         while (!outboxes.empty() && queued < publication_window) {
             // The targets behind one link take turns.
             packet_outbox* const next = outboxes[links_.at(link).turns++ % outboxes.size()];
-            codec::frame piece = next->take_frame(frames);
+            codec::frame piece = next->take_frame(frames_);
             queued += piece.bytes().size();
             out.send(link, std::move(piece));
             if (!next->has_sealed()) {

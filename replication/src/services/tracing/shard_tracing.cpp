@@ -7,41 +7,8 @@
 
 #include <algorithm>
 #include <exception>
-#include <new>
-#include <set>
 
 namespace phoenix::replication::detail {
-
-namespace {
-
-/// While this observer exists, it collects the places of all objects that are changed locally.
-class changed_indices final : private change_observer {
-public:
-    explicit changed_indices(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
-
-    changed_indices(const changed_indices&) = delete;
-    changed_indices& operator=(const changed_indices&) = delete;
-
-    ~changed_indices() override { objects_.remove_observer(*this); }
-
-    [[nodiscard]] std::set<std::size_t> take() noexcept { return std::exchange(indices_, {}); }
-
-private:
-    void changed_locally(const stored_object& object) noexcept override {
-        try {
-            indices_.insert(object.index());
-        } catch (const std::bad_alloc&) {
-            return; // the change is still replicated, but not traced
-        }
-    }
-
-    void changed_remotely(const stored_object& /*object*/) noexcept override {}
-
-    object_store& objects_;
-    std::set<std::size_t> indices_;
-};
-
-} // namespace
 
 void shard_tracing::trace(const trace_context& context, const std::function<void()>& change) {
     if (!context.is_sampled()) {
@@ -66,21 +33,17 @@ void shard_tracing::trace(const trace_context& context, const std::function<void
 void shard_tracing::record(const trace_context& context, const std::function<void()>& change) {
     const net::monotonic_time began = now();
     std::exception_ptr failure;
-    std::set<std::size_t> indices;
-    {
-        changed_indices changed(objects_);
-        const bool was_in_callback = std::exchange(is_in_callback_, true);
-        try {
-            change();
-        } catch (...) {
-            // The changes that were made before the exception are replicated, so they are traced, too.
-            failure = std::current_exception();
-        }
-        is_in_callback_ = was_in_callback;
-        indices = changed.take();
+    const std::uint64_t changes = objects_.changes();
+    const bool was_in_callback = std::exchange(is_in_callback_, true);
+    try {
+        change();
+    } catch (...) {
+        // The changes that were made before the exception are replicated, so they are traced, too.
+        failure = std::current_exception();
     }
-    if (!indices.empty()) {
-        tracer_.add_write(context, began, std::move(indices));
+    is_in_callback_ = was_in_callback;
+    if (objects_.changes() != changes) {
+        tracer_.add_write(context, began);
         if (objects_.pending() == 0) {
             // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
             delta_.close_batch(loop_.now());

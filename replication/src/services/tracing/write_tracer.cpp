@@ -41,8 +41,7 @@ write_tracer::~write_tracer() {
 
 // --- Local writes.
 
-void write_tracer::add_write(const trace_context& context, net::monotonic_time began,
-                             std::set<std::size_t> indices) {
+void write_tracer::add_write(const trace_context& context, net::monotonic_time began) {
     const bool has_room = !is_stopped_ && make_room();
     // Writes beyond the limit still queue events. The queue fills up only if a hook makes traced writes of its own.
     if (!has_room && (is_stopped_ || hub_.events.size() >= 2 * hub_.options.writes_max)) {
@@ -53,7 +52,7 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
                        progress_.wall_now() - (progress_.now() - began)};
     hub_.events.push_back({write.context, {*write.context, key.span, trace_step::changed, write.wall_began}});
     if (has_room) {
-        unbatched_.push_back({key, std::move(write), std::move(indices)});
+        unbatched_.push_back({key, std::move(write)});
         set_active(true);
     } else {
         report(key, write, trace_step::ended, 0, trace_outcome::limit);
@@ -61,13 +60,8 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
     check();
 }
 
-void write_tracer::batch_closed(const crdt::replica_id& self, std::uint64_t last,
-                                const std::set<std::size_t>& too_large) {
+void write_tracer::batch_closed(const crdt::replica_id& self, std::uint64_t last) {
     for (unbatched_write& each : std::exchange(unbatched_, {})) {
-        if (std::ranges::any_of(each.indices, [&](std::size_t index) { return too_large.contains(index); })) {
-            report(each.key, each.write, trace_step::ended, 0, trace_outcome::too_large);
-            continue;
-        }
         const write_key key{self, last, each.key.span};
         report(key, each.write, trace_step::batched);
         await_peers(key, std::move(each.write), self.node, trace_outcome::no_peer);
@@ -311,8 +305,8 @@ std::string_view to_string(trace_step step) noexcept {
 }
 
 std::string_view to_string(trace_outcome outcome) noexcept {
-    static constexpr std::array names{"ok",    "no_peer", "link_lost", "transfer", "too_large",
-                                      "limit", "timeout", "stopped",   "refused",  "unknown"};
+    static constexpr std::array names{"ok",      "no_peer", "link_lost", "transfer", "limit",
+                                      "timeout", "stopped", "refused",   "unknown"};
     static_assert(names.size() == static_cast<std::size_t>(trace_outcome::unknown) + 1);
     const auto index = static_cast<std::size_t>(outcome);
     return index < names.size() ? names[index] : "";

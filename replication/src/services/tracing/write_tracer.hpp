@@ -1,7 +1,7 @@
 // The protocol that follows traced writes through one shard, and passes their contexts on to its peers.
 //
 //   write_tracer tracer(progress, hub, frame_limits);
-//   tracer.add_write(context, began, indices);       // after a local write
+//   tracer.add_write(context, began);                // after a local write
 //   tracer.tick(now, output);                       // before each tick of delta synchronization
 //   hub.deliver(hook);                              // after that tick
 //
@@ -38,9 +38,8 @@ public:
 
     ~write_tracer() override;
 
-    /// Begins the span of a local write. `began` is the write's start time. `indices` are those of the changed objects
-    /// in the store.
-    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> indices);
+    /// Begins the span of a local write. `began` is the write's start time.
+    void add_write(const trace_context& context, net::monotonic_time began);
 
     /// Ends all spans, and ignores all later writes.
     void stop();
@@ -87,7 +86,6 @@ private:
     struct unbatched_write {
         write_key key;
         traced_write write;
-        std::set<std::size_t> indices;
     };
 
     struct link_state {
@@ -102,8 +100,7 @@ private:
     };
 
     // --- batch_listener
-    void batch_closed(const crdt::replica_id& self, std::uint64_t last,
-                      const std::set<std::size_t>& too_large) override;
+    void batch_closed(const crdt::replica_id& self, std::uint64_t last) override;
     void sending_batch(link_id link, const crdt::replica_id& origin, std::uint64_t first, std::uint64_t last,
                        protocol_output& out) override;
 

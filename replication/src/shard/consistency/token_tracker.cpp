@@ -34,16 +34,6 @@ token_tracker::token_tracker(net::loop& owner, replicator& sync, const std::stri
 
 causal_token token_tracker::issue() {
     delta_.close_batch(loop_.now());
-    if (delta_.has_unsendable_changes()) {
-        throw_error(errc::limit_exceeded,
-                    "making a token: expected changes that all members accept, found one that is too large");
-    }
-    if (delta_.has_truncated_changes()) {
-        throw_error(
-            errc::unsupported_type,
-            "making a token: expected changes that all members can read, found one that needs a later "
-            "version of its type: upgrade all members");
-    }
     // During a state transfer, the objects contain more than the joined batches.
     batch_vector seen = delta_.covered();
     seen.merge(dropped_);

@@ -1,21 +1,12 @@
 #include "shard/consistency/write_tracker.hpp"
 
-#include <limits>
-
 namespace phoenix::replication::detail {
-
-namespace {
-
-/// The number in a mark whose changes cannot all be sent. No node ever reports this batch.
-constexpr std::uint64_t unsendable_batch = std::numeric_limits<std::uint64_t>::max();
-
-} // namespace
 
 write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
     delta_.request_acks();
     written_.advance(delta_.self(), number);
-    return {delta_.self(), delta_.has_withheld_changes() ? unsendable_batch : number};
+    return {delta_.self(), number};
 }
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
@@ -28,7 +19,7 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     }
     batches.advance(mark.origin, mark.number);
     batches.merge(delta_.retired().repetitions());
-    const bool is_joined_here = mark.number == unsendable_batch || batches.leq(delta_.joined());
+    const bool is_joined_here = batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
     return members_.count(has_self, [&](const known_peer& peer) {
@@ -59,7 +50,7 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark
 }
 
 void write_tracker::request_sync(const write_mark& mark, consistency_level wanted) {
-    if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
+    if (wanted.is_durable() && mark.origin == delta_.self()) {
         const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
         on_disk_.request_sync(mark.number, needs_peers);
     }

@@ -1,7 +1,5 @@
 #include "shard/delta/backlog_watch.hpp"
 
-#include "shard/delta/part_assembly.hpp"
-
 #include <algorithm>
 
 namespace phoenix::replication {
@@ -66,7 +64,6 @@ std::uint64_t backlog_watch::missing_bytes() const {
 
 void backlog_watch::measure_some(net::monotonic_time now) {
     const object_store& objects = context_.objects;
-    const codec::limits accepted = context_.options.filled(context_.lowest);
     measurement& sum = *measured_;
     const bool must_be_atomic = transfer_.has_blocks();
     if (must_be_atomic) {
@@ -98,7 +95,7 @@ void backlog_watch::measure_some(net::monotonic_time now) {
         state.clear();
         (sum.slices ? *object.slice(*sum.slices) : object).write_state(state);
         sum.bytes += transferred_entry_bytes + object.key().size() + state.size();
-        if (sum.bytes > sum.bytes_max || !is_accepted(object.key().size(), state.size(), accepted)) {
+        if (sum.bytes > sum.bytes_max) {
             threshold_ = std::max<std::uint64_t>(threshold_, state.size());
             return measured_.reset();
         }

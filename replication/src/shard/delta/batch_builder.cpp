@@ -4,12 +4,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "shard/delta/part_assembly.hpp"
-
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -27,15 +22,7 @@ constexpr int collected_changes_min = 4;
 
 } // namespace
 
-batch_builder::batch_builder(delta_context& context)
-    : context_(context), writer_(context.options.filled(context.lowest)) {}
-
-void batch_builder::update_limits() {
-    writer_ = codec::entries_writer(context_.options.filled(context_.lowest));
-    for (const std::size_t index : std::exchange(set_aside_, {})) {
-        context_.objects.resume(index);
-    }
-}
+batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled()) {}
 
 net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flight earlier) {
     if (!is_open()) {
@@ -91,7 +78,7 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
         context_.kept_together.advance(context_.objects.self(), last);
     }
     if (context_.listener != nullptr) [[unlikely]] {
-        context_.listener->batch_closed(context_.objects.self(), last, set_aside_);
+        context_.listener->batch_closed(context_.objects.self(), last);
     }
     return last;
 }
@@ -101,19 +88,6 @@ void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index
     const std::string_view key = object.key();
     delta_.clear();
     const std::uint64_t type = context_.objects.write_pending(object, delta_);
-    if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
-        // Another node would refuse the change. The change is held back, so that it does not block other changes.
-        context_.out.log(net::log_level::error, "too_large",
-                         "a change is not sent: " +
-                             describe_too_large(object, delta_.size(), context_.lowest),
-                         {{"key", std::string(key)}, {"bytes", delta_.size()}});
-        run.too_large.push_back(index);
-        delta_.clear();
-        return;
-    }
-    if (type != object.type().id()) [[unlikely]] {
-        check_truncation(object);
-    }
     bool fits = writer_.fits(key.size(), delta_.size());
     if (!fits && !writer_.empty()) {
         end_batch(now, run, index);
@@ -127,37 +101,11 @@ void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index
     }
 }
 
-void batch_builder::check_truncation(const stored_object& object) {
-    const object_type& type = object.type();
-    if (std::ranges::count(truncated_, &type) > 0) {
-        return;
-    }
-    crdt::byte_writer encoded;
-    object.write_pending(encoded);
-    const std::unique_ptr<stored_object> delta = type.create(object.key());
-    delta->join(encoded.bytes(), nullptr);
-    if (!type.conversion()->fits_previous(*delta)) {
-        truncated_.push_back(&type);
-        context_.out.log(net::log_level::warning, "change_truncated",
-                         fmt::format("a change needs version {} of the type \"{}\", which is not in use yet: "
-                                     "this node confirms no writes until the upgrade is finalized",
-                                     type.version(), type.name()),
-                         {{"key", std::string(object.key())}, {"type", type.name()}});
-    }
-}
-
-void batch_builder::unsent_published() {
-    std::erase_if(truncated_, [this](const object_type* each) {
-        return context_.objects.version_of(*each) == each->id();
-    });
-}
-
 void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t end) {
     if (run.must_be_atomic) {
         const std::size_t bytes = writer_.bytes() + frame_overhead;
         atomic_member added;
-        added.entries =
-            std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
+        added.entries = std::exchange(writer_, codec::entries_writer(context_.options.filled()));
         return add_to_atomic(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
@@ -170,7 +118,7 @@ void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64
     const std::string_view key = run.all[index]->key();
     if (run.must_be_atomic) {
         const std::size_t parts =
-            delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest)) + 1;
+            delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled()) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
         return add_to_atomic(now, run, {{}, type, key, delta_.split_off()}, bytes);
     }
@@ -209,8 +157,8 @@ void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_
     run.atomic.push_back(std::move(added));
     run.atomic_bytes += bytes;
     // Receivers keep a whole atomic batch in memory until its last frame has arrived, so its size is limited.
-    if (run.atomic_bytes >
-        std::min<std::size_t>(context_.options.atomic_batch_bytes_max, context_.lowest.object_bytes_max)) {
+    if (run.atomic_bytes > std::min<std::size_t>(context_.options.atomic_batch_bytes_max,
+                                                 context_.options.frames.object_bytes_max)) {
         run.must_be_atomic = false;
         end_atomic(now, run);
     }
@@ -244,17 +192,7 @@ void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
 
 void batch_builder::settle(closing& run, std::size_t end) {
     for (; run.settled < end; ++run.settled) {
-        stored_object& object = *run.all[run.settled];
-        const bool is_too_large = run.too_large_settled < run.too_large.size() &&
-                                  run.too_large[run.too_large_settled] == run.settled;
-        if (is_too_large) {
-            ++run.too_large_settled;
-            set_aside_.insert(object.index());
-            context_.objects.set_aside(object);
-        } else {
-            set_aside_.erase(object.index());
-            context_.objects.settle(object);
-        }
+        context_.objects.settle(*run.all[run.settled]);
     }
 }
 
@@ -267,7 +205,7 @@ codec::batch_head batch_builder::next_head(std::uint64_t batches) const {
 
 void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
                               std::string_view key, crdt::byte_rope delta) const {
-    const std::size_t part_max = codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest));
+    const std::size_t part_max = codec::part_bytes_max(key.size(), context_.options.filled());
     if (delta.size() > context_.options.step_bytes) {
         to.emplace_back(large_delta(head, type, key, std::move(delta), part_max));
         return;
@@ -278,7 +216,7 @@ void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_h
         codec::batch_part part;
         part.head = head;
         part.part = {type, key_bytes_of(key), offset, delta.size(), bytes};
-        to.emplace_back(codec::encode(part, context_.lowest));
+        to.emplace_back(codec::encode(part, context_.options.frames));
     }
 }
 

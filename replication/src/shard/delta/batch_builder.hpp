@@ -23,7 +23,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -50,8 +49,7 @@ public:
     net::monotonic_time close_if_due(net::monotonic_time now, in_flight earlier);
 
     /// Closes the open batch, if there is one, and returns the number of the last batch. A node that has joined that
-    /// batch has all local changes made until now. Changes that a member would refuse as too large are an exception:
-    /// an error is logged, and they are held back until the object changes again or the members' limits change.
+    /// batch has all local changes made until now.
     std::uint64_t close(net::monotonic_time now);
 
     /// Continues to compute the checksums of large batches. Returns true if there is more to do.
@@ -62,18 +60,6 @@ public:
 
     /// Must be called when the node continues as a later incarnation.
     void begin_incarnation() noexcept { last_number_ = 0; }
-
-    /// Must be called when delta_context::lowest has changed.
-    void update_limits();
-
-    /// True if there are changes that were not sent because they are too large.
-    [[nodiscard]] bool has_set_aside() const noexcept { return !set_aside_.empty(); }
-
-    /// True if batches lack parts of changes, because the previous version of their type cannot express them.
-    [[nodiscard]] bool has_truncated() const noexcept { return !truncated_.empty(); }
-
-    /// Must be called once the objects that object_store::find_unsent() has found are published.
-    void unsent_published();
 
 private:
     /// One batch in an atomic batch, not numbered yet: one frame's worth of changes, or one larger change.
@@ -88,10 +74,6 @@ private:
     struct closing {
         std::span<stored_object* const> all;
         std::size_t settled = 0;
-        /// Indices in `all` of changes that a member would refuse, in ascending order.
-        std::vector<std::size_t> too_large;
-        /// Number of entries of `too_large` that settle() has set aside.
-        std::size_t too_large_settled = 0;
         /// True if the batches must form an atomic batch. They are then collected in `atomic`.
         bool must_be_atomic = false;
         std::vector<atomic_member> atomic;
@@ -100,8 +82,6 @@ private:
     };
 
     void add(net::monotonic_time now, closing& run, std::size_t index);
-    /// Adds the object's type to `truncated_` if its previous version cannot express the pending delta.
-    void check_truncation(const stored_object& object);
     /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
     /// Makes a multi-part batch for a single change that does not fit into one frame.
@@ -110,8 +90,7 @@ private:
     /// Appends the collected batches to the batch log as one atomic batch. Appends them as ordinary batches instead if
     /// there is only one, or if their total size exceeds the limit for an atomic batch.
     void end_atomic(net::monotonic_time now, closing& run);
-    /// Clears the pending changes of the objects before index `end`, since these changes are now in batches. Changes
-    /// that are too large are set aside instead.
+    /// Clears the pending changes of the objects before index `end`, since these changes are now in batches.
     void settle(closing& run, std::size_t end);
     /// Returns the head of the next batch, with its number increased by `batches`.
     [[nodiscard]] codec::batch_head next_head(std::uint64_t batches = 0) const;
@@ -133,10 +112,6 @@ private:
     crdt::byte_writer delta_{crdt::large_strings::shared};
     /// The large batches whose checksums may be incomplete.
     std::vector<std::weak_ptr<large_batch>> unchecked_;
-    /// Store indexes of the objects whose changes were set aside because they were too large.
-    std::set<std::size_t> set_aside_;
-    /// The types that make has_truncated() true.
-    std::vector<const object_type*> truncated_;
     /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
     net::monotonic_time last_made_{};

@@ -39,6 +39,17 @@ void entry_prefetcher::announce_next() noexcept {
     }
 }
 
+bool are_within(std::span<const codec::frame> frames, const codec::limits& limits) {
+    try {
+        for (const codec::frame& each : frames) {
+            static_cast<void>(head_of(each, limits));
+        }
+        return true;
+    } catch (const std::system_error&) {
+        return false;
+    }
+}
+
 codec::batch_head head_of(const codec::frame& first, const codec::limits& limits) {
     codec::batch_head head = first.kind() == codec::frame_kind::batch
                                  ? codec::batch_view::read(first.payload(), limits).head()
@@ -86,8 +97,7 @@ void batch_joiner::join(const codec::frame& frame) {
         return join(codec::batch_view::read(frame.payload(), limits_));
     }
     part_assembly& parts = parts_ ? *parts_ : parts_.emplace();
-    if (parts.take(codec::decode<codec::batch_part>(frame.payload(), limits_).part, limits_.object_bytes_max,
-                   &buffers_)) {
+    if (parts.take(codec::decode<codec::batch_part>(frame.payload(), limits_).part, &buffers_)) {
         join(parts);
         parts_.reset();
     }

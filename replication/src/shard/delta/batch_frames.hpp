@@ -33,6 +33,9 @@ namespace phoenix::replication {
 /// For an atomic batch, `last` is the number of its last batch. Throws std::system_error if the frame is invalid.
 [[nodiscard]] codec::batch_head head_of(const codec::frame& first, const codec::limits& limits);
 
+/// Returns true if a peer with these limits accepts the frames of a batch.
+[[nodiscard]] bool are_within(std::span<const codec::frame> frames, const codec::limits& limits);
+
 /// Returns true if the frames have `bytes` bytes in total, and their checksums are correct.
 [[nodiscard]] bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcept;
 

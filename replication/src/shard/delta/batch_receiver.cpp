@@ -187,8 +187,7 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
         } else {
             batch.frames.push_back(frame.share());
         }
-        is_whole =
-            batch.object.take(message.part, context_.options.frames.object_bytes_max, &context_.buffers);
+        is_whole = batch.object.take(message.part, &context_.buffers);
     }
     if (is_whole) {
         end_parts(now);
@@ -225,7 +224,8 @@ large_delta batch_receiver::to_large_delta(const incoming_batch& whole) {
 void batch_receiver::acknowledge() {
     if (frames_acknowledged_ != frames_received_) {
         frames_acknowledged_ = frames_received_;
-        context_.out.send(from_.id, codec::encode(codec::batch_ack{frames_received_}, context_.lowest));
+        context_.out.send(from_.id,
+                          codec::encode(codec::batch_ack{frames_received_}, context_.options.frames));
     }
 }
 
@@ -305,9 +305,8 @@ void batch_receiver::join_atomic(net::monotonic_time now, incoming_atomic whole)
 }
 
 void batch_receiver::check() const noexcept {
-    const std::size_t bytes_max = context_.options.frames.object_bytes_max;
-    PHOENIX_ASSERT(held_bytes() <= 2 * bytes_max, "at most one object and one atomic batch are held",
-                   held_bytes(), bytes_max);
+    PHOENIX_ASSERT(!atomic_ || atomic_->bytes <= context_.options.frames.object_bytes_max,
+                   "the size of a held atomic batch is limited", atomic_ ? atomic_->bytes : 0);
     PHOENIX_ASSERT(!atomic_ || (atomic_->head.first <= atomic_->next && atomic_->next <= atomic_->head.last),
                    "an atomic batch is held until its last batch has arrived", atomic_ ? atomic_->next : 0,
                    atomic_ ? atomic_->head.last : 0);

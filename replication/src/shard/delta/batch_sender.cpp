@@ -27,11 +27,10 @@ constexpr std::uint64_t send_window_bytes_min = 2 * unrequested_bytes_max;
 } // namespace
 
 batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
-                           const codec::member& capabilities)
+                           const std::vector<std::uint64_t>& types)
     : context_(context), to_(to),
       window_bytes_max_(std::min<std::uint64_t>(window_bytes, context.options.window_bytes)),
-      accepted_(lowered(context.options.frames, capabilities)),
-      readable_(context.objects, capabilities.types) {}
+      readable_(context.objects, types) {}
 
 std::uint64_t batch_sender::window_limit() const noexcept {
     return std::min(window_bytes_max_, std::max(send_window_bytes_min, rate_.recent_bytes()));
@@ -184,7 +183,7 @@ void batch_sender::request_ack_if_due(bool has_room) {
     const bool is_due = is_ack_wanted_ || !has_room ||
                         unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
     if (is_due && unrequested_bytes_ > 0) {
-        context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.lowest));
+        context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.options.frames));
         unrequested_bytes_ = 0;
     }
     is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind());
@@ -211,10 +210,10 @@ bool batch_sender::is_accepted(const logged_batch& batch) const {
     // at most `object_bytes_max` bytes in total. Even an atomic batch that this node has accepted can exceed that
     // limit: large deltas are split into frames anew when they are forwarded, and may then take more bytes than on
     // arrival.
-    if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
+    if (batch.first != batch.last && batch.bytes > context_.options.frames.object_bytes_max) [[unlikely]] {
         return false;
     }
-    if (accepted_ == context_.options.frames && readable_.empty()) [[likely]] {
+    if (readable_.empty()) [[likely]] {
         return true;
     }
     const auto accepts = [this](const auto& piece) {
@@ -228,26 +227,17 @@ bool batch_sender::is_accepted(const logged_batch& batch) const {
 }
 
 bool batch_sender::is_accepted(const codec::frame& frame) const {
-    if (frame.header().length > accepted_.frame_bytes_max) {
-        return false;
-    }
     if (frame.kind() == codec::frame_kind::batch_part) {
         const auto message = codec::decode<codec::batch_part>(frame.payload(), context_.options.frames);
-        return message.part.total <= accepted_.object_bytes_max &&
-               message.part.key.size() <= accepted_.key_bytes_max &&
-               !readable_.needs_other_version(message.part.type);
+        return !readable_.needs_other_version(message.part.type);
     }
     const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
-    return batch.entries().size() <= accepted_.entries_max &&
-           std::ranges::all_of(batch.entries(), [&](const codec::entry& each) {
-               return each.key.size() <= accepted_.key_bytes_max && !readable_.needs_other_version(each.type);
-           });
+    return std::ranges::none_of(
+        batch.entries(), [&](const codec::entry& each) { return readable_.needs_other_version(each.type); });
 }
 
 bool batch_sender::is_accepted(const large_delta& delta) const {
-    return delta.payload_bytes_max() <= accepted_.frame_bytes_max &&
-           delta.delta().size() <= accepted_.object_bytes_max &&
-           delta.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(delta.type());
+    return !readable_.needs_other_version(delta.type());
 }
 
 void batch_sender::apply_peer_vector(net::monotonic_time now, const batch_vector& reported) {

@@ -34,9 +34,9 @@ namespace phoenix::replication {
 class batch_sender {
 public:
     /// Limits the total size of the batches in flight to the lower of `window_bytes` and delta_options::window_bytes.
-    /// `capabilities` lists the peer's limits and types.
+    /// `types` lists the type versions that the peer can read, as for readable_types.
     batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
-                 const codec::member& capabilities = {});
+                 const std::vector<std::uint64_t>& types = {});
 
     /// Sends batches that the peer lacks, as far as the send window allows. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -78,8 +78,8 @@ public:
     void recheck() noexcept { is_checked_ = false; }
 
     /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is covered by a watermark
-    /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot
-    /// read.
+    /// (shard/progress/watermarks.hpp), is an atomic batch that has grown too large, or uses a version of a type that
+    /// the peer cannot read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return needs_transfer_ || has_skipped_; }
 
     /// Like is_peer_behind(), but skipped batches do not count, since they can still be sent.
@@ -127,8 +127,6 @@ private:
     delta_context& context_;
     peer_link& to_;
     std::uint64_t window_bytes_max_;
-    /// The limits of this node, lowered to those of the peer.
-    codec::limits accepted_;
     readable_types readable_;
     /// For each origin, the number up to which the peer has all batches, or has been sent them.
     batch_vector sent_;

@@ -23,10 +23,7 @@ namespace phoenix::replication {
 /// Each part keeps a reference to the context. The replicator owns all referenced objects except the store.
 struct delta_context {
     object_store& objects;
-    /// `options.frames` holds this node's own limits, which apply to decoding.
     const delta_options& options;
-    /// The lowest limits among all members. These limits apply to encoding.
-    const codec::limits& lowest;
     joined_batches& joined;
     ack_exchange& acks;
     watermarks& marks;

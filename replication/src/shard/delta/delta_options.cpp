@@ -9,9 +9,9 @@
 
 namespace phoenix::replication {
 
-codec::limits delta_options::filled(const codec::limits& bounds) const noexcept {
-    codec::limits all = bounds;
-    all.frame_bytes_max = std::min(bounds.frame_bytes_max, filled_frame_bytes);
+codec::limits delta_options::filled() const noexcept {
+    codec::limits all = frames;
+    all.frame_bytes_max = std::min(frames.frame_bytes_max, filled_frame_bytes);
     return all;
 }
 
@@ -26,7 +26,7 @@ void delta_options::validate() const {
     naming_option("node_options::tuning.delta.frames", [this] { frames.validate(); });
     acks.validate();
     expect(
-        codec::part_bytes_max(frames.key_bytes_max, filled(frames)) >= part_bytes_min,
+        codec::part_bytes_max(frames.key_bytes_max, filled()) >= part_bytes_min,
         "tuning.delta.frames.key_bytes_max",
         "small enough that a key and a part of its object fit into the lower of frames.frame_bytes_max and "
         "filled_frame_bytes");

@@ -5,9 +5,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "base/any_limits.hpp"
+
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <utility>
 
 namespace phoenix::replication {
@@ -35,16 +36,11 @@ void large_delta::count_frames(std::size_t offset, std::size_t count) {
     const std::size_t rest = (part - 1) % word.size() + 1;
     const std::size_t payload = encode(offset, std::span(word).first(rest)).header().length + part - rest;
     bytes_ += count * codec::frame_bytes(payload);
-    payload_bytes_max_ = std::max(payload_bytes_max_, count > 0 ? payload : 0);
 }
 
 codec::frame large_delta::encode(std::size_t offset, std::span<const std::byte> part) const {
-    // No limits apply here: they were checked when the batch was made, and batch_sender checks each peer's limits.
-    constexpr codec::limits any{.frame_bytes_max = std::numeric_limits<std::uint32_t>::max(),
-                                .key_bytes_max = std::numeric_limits<std::uint32_t>::max(),
-                                .object_bytes_max = std::numeric_limits<std::uint64_t>::max()};
     return codec::encode(codec::batch_part{head_, {type_, key_bytes_of(key_), offset, delta_.size(), part}},
-                         any);
+                         any_limits());
 }
 
 std::uint32_t large_delta::head_checksum() const noexcept {

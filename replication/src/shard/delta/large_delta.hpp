@@ -50,9 +50,6 @@ public:
     /// The total size of the frames.
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
-    /// The size of the largest payload of a frame.
-    [[nodiscard]] std::size_t payload_bytes_max() const noexcept { return payload_bytes_max_; }
-
     /// Extends the checksum over `bytes` more bytes of the delta. Returns true once it covers the whole delta.
     bool extend_checksum(std::size_t bytes) noexcept;
 
@@ -76,7 +73,6 @@ private:
     crdt::byte_rope delta_;
     std::size_t part_bytes_;
     std::size_t bytes_ = 0;
-    std::size_t payload_bytes_max_ = 0;
     std::uint32_t head_checksum_;
     /// The checksum of the first `checked_` bytes of the delta.
     std::uint32_t checksum_ = 0;

@@ -2,23 +2,15 @@
 
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/type_registry.hpp>
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <string>
 #include <utility>
 
 namespace phoenix::replication {
 
-bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
-                         crdt::buffer_allocator* buffers) {
-    if (part.total > bytes_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("joining the parts of an object: expected at most {} bytes, found {}",
-                                bytes_max, part.total));
-    }
+bool part_assembly::take(const codec::object_part& part, crdt::buffer_allocator* buffers) {
     if (empty()) {
         type_ = part.type;
         key_ = key_text(part.key);
@@ -57,18 +49,6 @@ std::span<const std::byte> part_assembly::bytes() const noexcept {
         return whole_.base().bytes();
     }
     return large_.is_active() ? large_.bytes() : small_;
-}
-
-bool is_accepted(std::size_t key_bytes, std::size_t object_bytes, const codec::limits& filled) noexcept {
-    return key_bytes <= filled.key_bytes_max && object_bytes <= filled.object_bytes_max &&
-           codec::part_bytes_max(key_bytes, filled) >= std::min(object_bytes, part_bytes_min);
-}
-
-std::string describe_too_large(const stored_object& object, std::size_t bytes, const codec::limits& filled) {
-    return fmt::format("{} \"{}\", {} bytes: expected at most {} (delta.frames.object_bytes_max), and a key "
-                       "of at most {} (delta.frames.key_bytes_max)",
-                       object.type().name(), object.key(), bytes, filled.object_bytes_max,
-                       filled.key_bytes_max);
 }
 
 } // namespace phoenix::replication

@@ -4,10 +4,8 @@
 #pragma once
 
 #include <phoenix/codec/detail/object_part.hpp>
-#include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/crdt/detail/byte_rope.hpp>
-#include <phoenix/replication/detail/store/stored_object.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -23,10 +21,9 @@ inline constexpr std::size_t part_bytes_min = 128;
 class part_assembly {
 public:
     /// Adds the next part. Returns true if it was the last one. Throws errc::protocol_violation for a part
-    /// that is too small or out of order, and errc::limit_exceeded for an object of more than `bytes_max`.
+    /// that is too small or out of order.
     /// The memory of a large object comes from `buffers`, if that is not null.
-    bool take(const codec::object_part& part, std::size_t bytes_max,
-              crdt::buffer_allocator* buffers = nullptr);
+    bool take(const codec::object_part& part, crdt::buffer_allocator* buffers = nullptr);
 
     [[nodiscard]] bool empty() const noexcept { return total_ == 0; }
 
@@ -49,14 +46,5 @@ private:
     crdt::buffer_builder large_;
     crdt::byte_rope whole_;
 };
-
-/// Returns true if a receiver accepts an object of this size. `filled` holds the receiver's limits, as returned by
-/// delta_options::filled(). Each part of a large object must fit into a frame together with the key.
-[[nodiscard]] bool is_accepted(std::size_t key_bytes, std::size_t object_bytes,
-                               const codec::limits& filled) noexcept;
-
-/// Describes an object or change that is too large. The text gives its type, key and size (`bytes`), and the limits.
-[[nodiscard]] std::string describe_too_large(const stored_object& object, std::size_t bytes,
-                                             const codec::limits& filled);
 
 } // namespace phoenix::replication

@@ -5,6 +5,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/any_limits.hpp"
 #include "shard/delta/batch_frames.hpp"
 
 #include <fmt/format.h>
@@ -34,13 +35,14 @@ constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 } // namespace
 
 replicator::replicator(object_store& objects, member_list& members, const delta_options& options)
-    : objects_(objects), options_(options), lowest_(options.frames),
+    : objects_(objects), options_(options),
       joined_(options.buffer_bytes_max, options.buffer_batches_max, evicted_samples_for(options)),
-      acks_(objects, joined_.vector, options_.acks, lowest_, out_, members),
-      marks_(acks_, joined_.sources, lowest_),
-      context_{objects_, options_, lowest_, joined_, acks_, marks_, out_, counters_}, own_(context_),
+      acks_(objects, joined_.vector, options_.acks, options_.frames, out_, members),
+      marks_(acks_, joined_.sources, options_.frames),
+      context_{objects_, options_, joined_, acks_, marks_, out_, counters_}, own_(context_),
       uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
     options_.validate();
+    objects_.limit_values(options_.frames.object_bytes_max);
     joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
         context_.unsent.add(origin, std::move(batch));
     });
@@ -245,15 +247,11 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void replicator::publish_uncovered(net::monotonic_time now) {
-    const bool has_work = !uncovered_.is_empty() || uncovered_.has_unnumbered() || uncovered_.has_refused();
     const auto is_publishing = [&] {
-        return has_work && (links_.empty() || !uncovered_.last_batch().empty()) &&
+        return !uncovered_.is_empty() && (links_.empty() || !uncovered_.last_batch().empty()) &&
                is_under_way(uncovered_.last_batch());
     };
     wake_at(uncovered_.serve(now, incoming_.is_active(), is_publishing()));
-    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
-        own_.unsent_published();
-    }
     if (is_publishing()) {
         // The next objects are published only after the peers have acknowledged the previous ones.
         request_acks();
@@ -364,11 +362,6 @@ void replicator::apply_members() {
     }
     members_revision_ = members.changes().count();
     removals_.members_changed();
-    if (const codec::limits lowest = members.lowest_limits(options_.frames); lowest != lowest_) {
-        lowest_ = lowest;
-        own_.update_limits();
-        uncovered_.update_limits();
-    }
 }
 
 void replicator::serve(net::monotonic_time now, link_state& link) {
@@ -403,8 +396,7 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
         // The peer must know which batches cover the transferred objects. So this node first puts every change into a
         // batch, including changes that arrived without one. It then reports these batches to the peer.
-        const bool is_held = !objects_.may_have_unsent() &&
-                             uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        const bool is_held = uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
         // Published objects could show a part of a block.
         if (!is_held && link.transfer.withdraw_for_blocks()) {
             return true;
@@ -413,8 +405,7 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
             link.sender.set_progress(now);
             return false;
         }
-        const bool is_ready =
-            is_held || (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
+        const bool is_ready = is_held || uncovered_.publish_some(incoming_.is_active());
         if (own_.is_open()) {
             own_.close(now);
             // The next tick sends the new batch.
@@ -432,10 +423,6 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
 }
 
 bool replicator::is_under_way(const batch_vector& batches) const {
-    if (!own_.is_open() && !batches.leq(joined_.vector.entries())) {
-        // The batch was never made, because all of its changes were too large for a member.
-        return false;
-    }
     return (links_.empty() && !marks_.is_only_copy()) || std::ranges::any_of(links_, [&](const auto& each) {
                return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
            });
@@ -532,7 +519,8 @@ void replicator::restore_vector(const batch_vector& has) {
 
 void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
                                bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
-    const codec::batch_head head = head_of(frames.front(), options_.frames);
+    constexpr codec::limits limits = any_limits();
+    const codec::batch_head head = head_of(frames.front(), limits);
     const crdt::replica_id origin = from_wire(head.origin);
     const std::uint64_t joined = joined_.vector.at(origin);
     if (head.last <= joined) {
@@ -545,7 +533,7 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     if (!is_stamp_refused) {
         objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
     }
-    batch_joiner joiner(objects_, options_.frames, context_.buffers, std::move(was_unchecked));
+    batch_joiner joiner(objects_, limits, context_.buffers, std::move(was_unchecked));
     for (const codec::frame& each : frames) {
         joiner.join(each);
     }
@@ -556,7 +544,8 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
                              to_string(origin), joiner.dropped()),
                  {{"peer", origin.node}});
     }
-    if (head.first <= joined + 1 && !joiner.dropped().empty()) {
+    // Peers would close the link on a batch that was made under higher limits. They get the objects instead.
+    if (head.first <= joined + 1 && (!joiner.dropped().empty() || !are_within(frames, options_.frames))) {
         joined_.skip_log(origin, head.last);
     } else if (head.first <= joined + 1) {
         joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
@@ -607,8 +596,7 @@ bool replicator::hand_over(net::monotonic_time now) {
         const peer_link& peer = each.second;
         return !peer.has_further_watermark || peer.phase != codec::node_phase::open || all.leq(peer.has);
     };
-    return !own_.is_open() && !own_.has_set_aside() && !uncovered_.has_refused() &&
-           std::ranges::all_of(acks_.links(), has_all);
+    return !own_.is_open() && std::ranges::all_of(acks_.links(), has_all);
 }
 
 void replicator::drop_state() {

@@ -59,7 +59,7 @@ public:
     struct link_state {
         link_state(net::monotonic_time now, delta_context& context, peer_link& to, const link_peer& process,
                    uncovered_objects& uncovered, transfer_progress& interrupted)
-            : peer(to), sender(context, to, process.window_bytes, process.capabilities),
+            : peer(to), sender(context, to, process.window_bytes, process.capabilities.types),
               receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted),
               backlog(context, to, sender, transfer), lag(context, to, sender, now) {}
 
@@ -125,20 +125,6 @@ public:
     /// True if delta_options::lag_max is set, and the open batch is probably large enough to matter for it. The next tick
     /// then closes the batch.
     [[nodiscard]] bool has_uncounted_lag() const;
-
-    /// True if some changes are not sent because they are larger than a member accepts.
-    [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
-
-    /// True if some changes were sent only in part, because a member needs the previous version of their type.
-    [[nodiscard]] bool has_truncated_changes() const noexcept { return own_.has_truncated(); }
-
-    /// True if the closed batches lack local changes. Holding these batches then does not mean holding all writes.
-    [[nodiscard]] bool has_withheld_changes() const noexcept {
-        return has_unsendable_changes() || has_truncated_changes();
-    }
-
-    /// True if some objects were not published (uncovered_objects.hpp) because they are larger than a member accepts.
-    [[nodiscard]] bool has_unpublished_state() const noexcept { return uncovered_.has_refused(); }
 
     /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node. Does
     /// nothing if a peer that is not stopping has all of them. Called before a node gives up its objects, since the
@@ -216,9 +202,6 @@ public:
 
     // --- Status.
 
-    /// The lowest limits of all members.
-    [[nodiscard]] const codec::limits& lowest_limits() const noexcept { return lowest_; }
-
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
 
     /// The batches that this node has joined, its own included.
@@ -252,8 +235,7 @@ public:
 
     /// True if the joined batches and the pending changes contain all changes of this node's objects.
     [[nodiscard]] bool is_covered() const noexcept {
-        return !incoming_.is_active() && uncovered_.is_empty() && !uncovered_.has_refused() &&
-               !removals_.is_due();
+        return !incoming_.is_active() && uncovered_.is_empty() && !removals_.is_due();
     }
 
 private:
@@ -286,8 +268,6 @@ private:
 
     object_store& objects_;
     delta_options options_;
-    /// The lowest limits of all members, as of `members_revision_`.
-    codec::limits lowest_;
     std::uint64_t members_revision_ = 0;
     joined_batches joined_;
     protocol_output out_;

@@ -92,9 +92,6 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
             return;
         }
         context_.delta.close_batch(now);
-        if (context_.delta.has_unsendable_changes()) {
-            return;
-        }
         draft_ = context_.barrier.seal();
         context_.objects.note_barrier();
         next_seal_ = net::later(now, context_.delta.acks().pace().round());

@@ -5,6 +5,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/any_limits.hpp"
 #include "shard/delta/batch_frames.hpp"
 #include "shard/delta/part_assembly.hpp"
 #include "shard/persistence/recovery.hpp"
@@ -87,7 +88,7 @@ private:
         if (message.part.offset != 0 && object_.empty()) {
             return; // an earlier part is damaged
         }
-        if (!object_.take(message.part, any_limits().object_bytes_max)) {
+        if (!object_.take(message.part)) {
             return;
         }
         const part_assembly whole = std::exchange(object_, {});

@@ -7,6 +7,7 @@
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/any_limits.hpp"
 #include "shard/delta/large_batch.hpp"
 #include "shard/persistence/snapshot.hpp"
 
@@ -322,11 +323,6 @@ void persistence::commit() {
     sync();
     if (open_group_) {
         open_group_->record = awaited_record();
-        if (delta_.has_withheld_changes()) {
-            open_group_->failure =
-                "expected changes that all members accept, found one that is too large or needs a later "
-                "version of its type, so it is not in the journal: the log names its key";
-        }
         groups_.push_back(std::exchange(open_group_, nullptr));
         publish_state();
     }
@@ -350,8 +346,7 @@ std::shared_ptr<commit_group> persistence::join_commit() {
         failed->done.set();
         return failed;
     }
-    if (journal_ != nullptr && !is_interrupted_ && objects_.pending() == 0 &&
-        !delta_.has_withheld_changes() && !has_unsynced_records()) {
+    if (journal_ != nullptr && !is_interrupted_ && objects_.pending() == 0 && !has_unsynced_records()) {
         return nullptr;
     }
     if (!open_group_) {

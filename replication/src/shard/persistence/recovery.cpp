@@ -6,6 +6,7 @@
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/any_limits.hpp"
 #include "storage/file_io.hpp"
 
 #include <fmt/format.h>
@@ -38,6 +39,7 @@ net::task<recovered_data> recovery::run() {
     check_journal();
     for (auto& [number, copy] : copies_) {
         expect_known_types(copy);
+        expect_short_keys(copy);
         finish(copy);
     }
     // A release that is refused changes no file.
@@ -286,6 +288,21 @@ void recovery::expect_known_types(const restored_copy& copy) const {
                             "if the program "
                             "no longer opens it, or start with an empty directory",
                             directory_, copy.members.list().formats().describe_type(type)));
+        }
+    }
+}
+
+void recovery::expect_short_keys(const restored_copy& copy) const {
+    const std::size_t bytes_max = copy.delta.options().frames.key_bytes_max;
+    for (std::size_t index = 0; index < copy.objects.indices(); ++index) {
+        const stored_object* const object = copy.objects.table().find_at(index);
+        if (object != nullptr && object->key().size() > bytes_max) {
+            throw_error(
+                errc::invalid_options,
+                fmt::format("reading {}: expected keys of at most {} bytes "
+                            "(tuning.delta.frames.key_bytes_max), found one of {}: raise the limit on "
+                            "all members",
+                            directory_, bytes_max, object->key().size()));
         }
     }
 }

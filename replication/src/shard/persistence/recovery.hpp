@@ -123,6 +123,8 @@ private:
     [[nodiscard]] net::task<> mark_damage();
     void expect_own(const journal_owner& before) const;
     void expect_known_types(const restored_copy& copy) const;
+    /// Refuses data that was written under a higher limit for keys, since no frame could carry it to a peer.
+    void expect_short_keys(const restored_copy& copy) const;
 
     net::loop& loop_;
     clock_exchange& clocks_;

@@ -11,6 +11,7 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
+#include "base/any_limits.hpp"
 #include "base/failure.hpp"
 #include "base/options_check.hpp"
 #include "shard/persistence/persistence.hpp"

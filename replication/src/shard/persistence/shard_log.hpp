@@ -89,8 +89,7 @@ public:
     void tick();
 
     /// Waits until all changes that were made in the node's shards so far are durable. After an overflow of the journal,
-    /// that takes snapshots. Fails with errc::not_durable if a full or failed disk has interrupted the journal, or if
-    /// changes are withheld.
+    /// that takes snapshots. Fails with errc::not_durable if a full or failed disk has interrupted the journal.
     [[nodiscard]] net::task<result<>> until_durable();
 
     /// Makes all changes durable before the process ends. If that takes over a few seconds, logs an error and gives up.

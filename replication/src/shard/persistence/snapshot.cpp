@@ -8,6 +8,7 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
+#include "base/any_limits.hpp"
 #include "shard/delta/batch_frames.hpp"
 #include "shard/progress/watermarks.hpp"
 #include "shard/transfer/transfer_source.hpp"
@@ -46,7 +47,6 @@ struct head_payload {
 [[nodiscard]] codec::limits limits_of_objects(codec::limits limits) noexcept {
     constexpr std::uint32_t frame_bytes = 64U * 1024;
     limits.frame_bytes_max = std::max(frame_bytes, 2 * limits.key_bytes_max);
-    limits.object_bytes_max = std::uint64_t{1} << 40;
     return limits;
 }
 
@@ -68,9 +68,8 @@ struct head_payload {
 [[nodiscard]] net::task<> write_objects(block_writer& to, std::uint64_t id, const object_store& objects,
                                         const readable_types& versions, codec::limits limits) {
     transfer_source source(id, objects, 0, {}, versions);
-    protocol_output log;
     for (std::uint64_t frames = 1; !source.is_over(); ++frames) {
-        const codec::frame next = source.next(objects, limits, log);
+        const codec::frame next = source.next(objects, limits);
         source.acked(frames);
         co_await to.add(next.bytes());
     }
@@ -156,17 +155,6 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     co_await file.write_at(0, encoded);
     co_await file.sync_data();
     co_return head;
-}
-
-codec::limits any_limits() noexcept {
-    codec::limits all;
-    all.frame_bytes_max = 256U * 1024 * 1024;
-    all.entries_max = 1U << 24;
-    all.key_bytes_max = 1U << 24;
-    all.object_bytes_max = std::uint64_t{1} << 40;
-    all.vector_entries_max = all.neighbours_max = 1U << 20;
-    all.peers_max = all.types_max = 1U << 16;
-    return all;
 }
 
 net::task<std::optional<snapshot_head>> find_snapshot(std::string directory) {
@@ -263,7 +251,7 @@ public:
         case codec::frame_kind::transfer_part: {
             const auto part = codec::decode<codec::transfer_part>(frame, limits_);
             expect_known(part.part.type);
-            target_.take(part, *destination_, limits_.object_bytes_max, changed_, buffers_);
+            target_.take(part, *destination_, changed_, buffers_);
             break;
         }
         case codec::frame_kind::transfer_end:

@@ -75,9 +75,6 @@ using snapshot_gate = std::function<net::task<batch_vector>()>;
 /// Size of a snapshot's head. The blocks follow it.
 inline constexpr std::size_t snapshot_head_bytes = 4096;
 
-/// Returns limits that accept every frame that a node could have written.
-[[nodiscard]] codec::limits any_limits() noexcept;
-
 /// Returns the head of the latest snapshot in a node's directory; nothing if there is none.
 [[nodiscard]] net::task<std::optional<snapshot_head>> find_snapshot(std::string directory);
 

@@ -1,7 +1,5 @@
 #include "shard/rejoin/repeated_removals.hpp"
 
-#include "shard/delta/part_assembly.hpp"
-
 #include <memory>
 #include <utility>
 
@@ -60,15 +58,7 @@ std::size_t repeated_removals::repeat(std::size_t index) {
     }
     crdt::byte_writer state;
     context_.objects.write_state(*removals, state);
-    const codec::limits accepted = context_.options.filled(context_.lowest);
-    if (is_accepted(removals->key().size(), state.size(), accepted)) {
-        context_.objects.publish(index, *removals);
-    } else {
-        context_.out.log(net::log_level::error, "too_large",
-                         "the removals of an object are not sent again: " +
-                             describe_too_large(*removals, state.size(), accepted),
-                         {{"key", std::string(removals->key())}, {"bytes", state.size()}});
-    }
+    context_.objects.publish(index, *removals);
     return state.size();
 }
 

@@ -2,8 +2,6 @@
 
 #include <phoenix/config.hpp>
 
-#include "shard/delta/part_assembly.hpp"
-
 #include <algorithm>
 #include <functional>
 #include <memory>
@@ -51,10 +49,10 @@ void uncovered_objects::stop_waiting(net::monotonic_time now) noexcept {
 net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
-    net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
-    if (!is_under_way && has_unnumbered() && context_.marks.probe_staleness()) {
-        publish_unnumbered();
-        due = has_unnumbered() ? now : due;
+    net::monotonic_time due = net::no_deadline;
+    if (!is_under_way && !unnumbered_.empty() && context_.marks.probe_staleness()) {
+        publish_some(unnumbered_);
+        due = !unnumbered_.empty() ? now : due;
     }
     check(is_receiving);
     if (is_receiving || publish_due_ == net::no_deadline) {
@@ -79,7 +77,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
 }
 
 bool uncovered_objects::publish_some(bool is_receiving) {
-    publish_unnumbered();
+    publish_some(unnumbered_);
     const bool is_covered = !is_receiving && covered_by_.leq(context_.joined.vector.entries());
     if (!is_covered) {
         publish_some(indices_);
@@ -88,36 +86,6 @@ bool uncovered_objects::publish_some(bool is_receiving) {
         drop();
     }
     return indices_.empty() && unnumbered_.empty();
-}
-
-net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
-    const auto has_changed = [this](std::size_t index) {
-        const stored_object* const found = context_.objects.table().find_at(index);
-        return found == nullptr || found->changed() > refused_at_;
-    };
-    if (retry_due_ <= now) {
-        retry_due_ = net::later(now, context_.options.stall_max);
-        if (std::ranges::any_of(refused_, has_changed)) {
-            update_limits();
-        }
-    }
-    return retry_due_;
-}
-
-bool uncovered_objects::has_unnumbered() const {
-    return !unnumbered_.empty() || context_.objects.may_have_unsent();
-}
-
-void uncovered_objects::publish_unnumbered() {
-    if (unnumbered_.empty()) {
-        context_.objects.find_unsent(context_.options.batch_changes_max, unnumbered_);
-    }
-    publish_some(unnumbered_);
-}
-
-void uncovered_objects::update_limits() {
-    unnumbered_.insert(unnumbered_.end(), refused_.begin(), refused_.end());
-    refused_.clear();
 }
 
 void uncovered_objects::reset() {
@@ -142,7 +110,7 @@ bool uncovered_objects::is_elsewhere() const {
         indices_.empty() || std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
             return each.second.phase != codec::node_phase::stopping && covered_by_.leq(each.second.has);
         });
-    return is_covered && !has_unnumbered();
+    return is_covered && unnumbered_.empty();
 }
 
 void uncovered_objects::publish_some(std::vector<std::size_t>& indices) {
@@ -171,18 +139,6 @@ std::size_t uncovered_objects::publish(std::size_t index) {
     context_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state(crdt::large_strings::shared);
     context_.objects.write_state(object, state);
-    const codec::limits accepted = context_.options.filled(context_.lowest);
-    if (!is_accepted(object.key().size(), state.size(), accepted)) {
-        // Publishing would make this state a pending delta that cannot be sent. Later small changes would be joined
-        // into that delta, and could not be sent either.
-        context_.out.log(net::log_level::error, "too_large",
-                         "the state of an object is not sent: " +
-                             describe_too_large(object, state.size(), accepted),
-                         {{"key", std::string(object.key())}, {"bytes", state.size()}});
-        refused_at_ = refused_.empty() ? context_.objects.changes() : refused_at_;
-        refused_.push_back(index);
-        return 0;
-    }
     context_.objects.publish(index, object);
     const crdt::replica_id& self = context_.objects.self();
     last_batch_ = {};

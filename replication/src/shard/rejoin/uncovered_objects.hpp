@@ -9,10 +9,7 @@
 //
 // Publishing sends whole objects. If this node is stale (shard/progress/watermarks.hpp), they may contain data that the
 // others have removed and forgotten, and a batch cannot be taken back. So nothing is published until the node has a
-// peer, and knows whether it is stale.
-//
-// Once all members know a new version of a type, this node also publishes the state that the previous version could not
-// express (object_store::find_unsent). Not thread-safe.
+// peer, and knows whether it is stale. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -68,26 +65,14 @@ public:
     /// True if publishing is unnecessary, because a peer that is not stopping has all changes of the tracked objects.
     [[nodiscard]] bool is_elsewhere() const;
 
-    /// True if the state of some objects was not published, because it is larger than a member accepts.
-    [[nodiscard]] bool has_refused() const noexcept { return !refused_.empty(); }
-
-    /// Must be called when delta_context::lowest has changed.
-    void update_limits();
-
     /// Stops tracking all objects. Call it after this node has dropped its state.
     void reset();
 
-    /// True if objects may have data that is in no batch of any node, and that has yet to be published.
-    [[nodiscard]] bool has_unnumbered() const;
-
 private:
-    /// Returns the latest time for the next call.
-    net::monotonic_time retry_refused(net::monotonic_time now);
-    void publish_unnumbered();
     /// Removes objects from the end of `indices`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
     void publish_some(std::vector<std::size_t>& indices);
-    /// Publishes an object, unless its state is larger than a member accepts. Returns the number of bytes published.
+    /// Publishes an object. Returns the number of bytes published.
     std::size_t publish(std::size_t index);
     void drop();
     void check(bool is_receiving) const noexcept;
@@ -104,15 +89,9 @@ private:
     net::monotonic_time publish_due_ = net::no_deadline;
     /// stop_waiting() does nothing before this time.
     net::monotonic_time waits_until_{};
-    /// Objects with changes that no batch contains. Either object_store::find_unsent() has found these objects, or a
-    /// faulty peer has transferred changes that are in none of its reported batches.
+    /// Objects with changes that no batch contains: a faulty peer has transferred changes that are in none of its
+    /// reported batches.
     std::vector<std::size_t> unnumbered_;
-    /// Objects from `unnumbered_` and `indices_` that a member would refuse. Publishing is retried once the objects or
-    /// the limits have changed.
-    std::vector<std::size_t> refused_;
-    /// The store's change number at the time `refused_` became non-empty, and the earliest time for a retry.
-    std::uint64_t refused_at_ = 0;
-    net::monotonic_time retry_due_{};
 };
 
 } // namespace phoenix::replication

@@ -193,6 +193,10 @@ void unsent_changes::restore(net::monotonic_time now, std::vector<unsent_part> p
             continue;
         }
         auto& batch = std::get<logged_batch>(each);
+        if (!are_within(batch.frames, context_.options.frames)) {
+            // The limits were higher when the batch was made. Peers that lack it get the objects instead.
+            continue;
+        }
         const codec::batch_head head = head_of(batch.frames.front(), context_.options.frames);
         const crdt::replica_id origin = from_wire(head.origin);
         if (head.last <= restored.at(origin) || head.last > context_.joined.vector.at(origin)) {

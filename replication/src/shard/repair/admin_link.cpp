@@ -12,11 +12,11 @@
 
 namespace phoenix::replication {
 
-admin_link::admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
+admin_link::admin_link(const repair_context& context, state_budget& states, link_id id,
                        std::shared_ptr<state_index> partial)
     : context_(context), states_(states), partial_(std::move(partial)),
-      index_(partial_ != nullptr ? *partial_ : context.index), id_(id),
-      bounds_(lowered(context.frames, to.capabilities)), answers_(index_), server_(context.objects, index_) {}
+      index_(partial_ != nullptr ? *partial_ : context.index), id_(id), bounds_(context.frames),
+      answers_(index_), server_(context.objects, index_) {}
 
 void admin_link::receive(const codec::received_frame& frame) {
     if (probe_ || answers_.is_busy()) {

@@ -26,7 +26,7 @@ namespace phoenix::replication {
 class admin_link {
 public:
     /// `with` and `states` must outlive the link. The answers come from `partial` if it is set, else from `with.index`.
-    admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
+    admin_link(const repair_context& context, state_budget& states, link_id id,
                std::shared_ptr<state_index> partial);
 
     /// Keeps a request until serve(). Throws errc::protocol_violation if the previous one was not answered yet.

@@ -63,7 +63,7 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     if (peer.is_admin_client()) {
-        admin_links_.try_emplace(link, context_, admin_states_, link, peer,
+        admin_links_.try_emplace(link, context_, admin_states_, link,
                                  peer.is_client() ? partial_index_for(peer) : nullptr);
         return;
     }

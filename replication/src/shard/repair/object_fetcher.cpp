@@ -84,8 +84,7 @@ std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
     return digest.take();
 }
 
-std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
-                                             const codec::limits& accepted) {
+std::vector<difference> object_fetcher::take(const codec::object_copies& answer) {
     if (asked_ == 0 || answer.request != requests_ || answer.copies.size() > asked_) {
         throw_error(errc::protocol_violation,
                     fmt::format("repairing objects: expected the answer to request {} for {} objects, found "
@@ -99,7 +98,7 @@ std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
         for (const codec::object_copy& each : answer.copies) {
             joined.push_back(join_checked(each));
         }
-    } else if (take_part(answer, accepted)) {
+    } else if (take_part(answer)) {
         codec::object_copy copy = answer.copies.front();
         if (answer.is_sliced) {
             begin_slices(copy);
@@ -113,7 +112,7 @@ std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
     return joined;
 }
 
-bool object_fetcher::take_part(const codec::object_copies& answer, const codec::limits& accepted) {
+bool object_fetcher::take_part(const codec::object_copies& answer) {
     const codec::object_copy& part = answer.copies.front();
     if (answer.offset != parts_.size()) {
         // The earlier parts belong to a state of the object that the peer no longer has.
@@ -121,11 +120,6 @@ bool object_fetcher::take_part(const codec::object_copies& answer, const codec::
         return false;
     }
     parts_.insert(parts_.end(), part.state.begin(), part.state.end());
-    if (parts_.size() > accepted.object_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("repairing objects: expected objects of at most {} "
-                                                      "bytes (frames.object_bytes_max), found a larger one",
-                                                      accepted.object_bytes_max));
-    }
     return parts_.size() == answer.total;
 }
 

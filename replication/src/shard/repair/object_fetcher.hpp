@@ -2,9 +2,9 @@
 //
 //   object_fetcher fetcher(objects, index);
 //   fetcher.add(key_hash, object_fetcher::purpose::exchange);
-//   while (const auto request = fetcher.ask(peer_limits, settled)) {
+//   while (const auto request = fetcher.ask(limits, settled)) {
 //       ... send the request, and wait for the answer ...
-//       fetcher.take(answer, own_limits);
+//       fetcher.take(answer);
 //   }
 //   const std::vector<std::uint64_t> others = fetcher.take_offers();   // the peer lacks all or part of these
 //
@@ -57,15 +57,14 @@ public:
     [[nodiscard]] bool prepare();
 
     /// Returns the next request, or nothing if the queue is empty or the last request has not been answered yet.
-    /// `bounds` are the limits of the peer. The peer must already have all of this node's changes up to number
-    /// `settled` (object_store::changes).
+    /// The peer must already have all of this node's changes up to number `settled` (object_store::changes).
     [[nodiscard]] std::optional<codec::object_request> ask(const codec::limits& bounds,
                                                            std::uint64_t settled);
 
     /// Joins the objects in an answer. Returns the key hash of each object, and the hash of the peer's copy. Throws
     /// errc::protocol_violation if the answer does not belong to the last request, and crdt::decode_error if an object
     /// is malformed. Joins made before the error are not undone.
-    std::vector<difference> take(const codec::object_copies& answer, const codec::limits& accepted);
+    std::vector<difference> take(const codec::object_copies& answer);
 
     /// True if the slices of a large collection have arrived. Call join_slice() once per turn, instead of ask().
     [[nodiscard]] bool has_slices() const noexcept { return arrival_.has_value(); }
@@ -111,7 +110,7 @@ private:
     /// Returns a digest of this node's copy; empty if the whole object is to be requested.
     [[nodiscard]] std::vector<std::byte> digest_of(const wanted_object& wanted);
     /// Stores a part of a large object. Returns true if that part was the last one.
-    [[nodiscard]] bool take_part(const codec::object_copies& answer, const codec::limits& accepted);
+    [[nodiscard]] bool take_part(const codec::object_copies& answer);
     void begin_slices(const codec::object_copy& copy);
     [[nodiscard]] std::vector<std::byte> read_slice();
     /// Returns true once the local copy is replaced, or must stay as it is.

@@ -64,7 +64,6 @@ bool object_server::needs_slices(const codec::object_request& request, std::size
 }
 
 std::optional<net::monotonic_time> object_server::prepare_slices(const codec::object_request& request,
-                                                                 const codec::limits& bounds,
                                                                  std::uint64_t settled,
                                                                  net::monotonic_time now) {
     constexpr net::nanoseconds wait_max = std::chrono::seconds(5);
@@ -79,7 +78,7 @@ std::optional<net::monotonic_time> object_server::prepare_slices(const codec::ob
         const stored_object* const object = settled > 0 && needs_slices(request, 0)
                                                 ? find(name, std::numeric_limits<std::uint64_t>::max())
                                                 : nullptr;
-        if (object == nullptr || object->key().size() > bounds.key_bytes_max) {
+        if (object == nullptr) {
             return std::nullopt;
         }
         large_ = {name,
@@ -92,7 +91,7 @@ std::optional<net::monotonic_time> object_server::prepare_slices(const codec::ob
     }
     if (!slicing_->cursor.is_done) {
         slicing_->deadline = net::later(now, wait_max);
-        if (add_slice(bounds)) {
+        if (add_slice()) {
             return now;
         }
     } else if (slicing_->changed <= settled) {
@@ -105,7 +104,7 @@ std::optional<net::monotonic_time> object_server::prepare_slices(const codec::ob
     return std::nullopt;
 }
 
-bool object_server::add_slice(const codec::limits& bounds) {
+bool object_server::add_slice() {
     const std::optional<std::size_t> index = index_.find(field_element(large_.key_hash));
     if (!index) {
         return false;
@@ -122,7 +121,7 @@ bool object_server::add_slice(const codec::limits& bounds) {
     for (const std::span<const std::byte> each : {size.bytes(), slice.bytes()}) {
         large_.slices->insert(large_.slices->end(), each.begin(), each.end());
     }
-    return large_.slices->size() <= bounds.object_bytes_max;
+    return true;
 }
 
 codec::frame object_server::answer(const codec::object_request& request, const codec::limits& bounds,
@@ -149,8 +148,7 @@ codec::frame object_server::answer(const codec::object_request& request, const c
         if (object != nullptr) {
             state = copy_of(*object, request.digests[row]);
         }
-        if (object == nullptr || state.size() > bounds.object_bytes_max ||
-            object->key().size() > bounds.key_bytes_max) {
+        if (object == nullptr) {
             answer.copies.emplace_back();
             continue;
         }

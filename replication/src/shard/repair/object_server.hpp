@@ -34,14 +34,12 @@ public:
     /// Encodes the first requested object in slices, if it is large and the request has no digest for it. Then waits
     /// until the peer has all changes in these slices, so the object need not be quiet. Returns the time for the next
     /// call, or nothing once answer() may follow. Without this call, answer() encodes large objects at once.
-    [[nodiscard]] std::optional<net::monotonic_time> prepare_slices(const codec::object_request& request,
-                                                                    const codec::limits& bounds,
-                                                                    std::uint64_t settled,
-                                                                    net::monotonic_time now);
+    [[nodiscard]] std::optional<net::monotonic_time>
+    prepare_slices(const codec::object_request& request, std::uint64_t settled, net::monotonic_time now);
 
     /// Returns one frame with as many of the requested objects as fit. If the first object is larger than a frame, the
-    /// frame contains only a part of that object. `bounds` are the limits of the peer. An object is left out if it has
-    /// changed after change number `settled`. So the peer never gets a change before the batch with that change.
+    /// frame contains only a part of that object. An object is left out if it has changed after change number
+    /// `settled`. So the peer never gets a change before the batch with that change.
     [[nodiscard]] codec::frame answer(const codec::object_request& request, const codec::limits& bounds,
                                       std::uint64_t settled);
 
@@ -79,8 +77,8 @@ private:
     };
 
     [[nodiscard]] bool needs_slices(const codec::object_request& request, std::size_t row) const;
-    /// Appends a slice to `large_`. Returns false if the object is gone or too large.
-    [[nodiscard]] bool add_slice(const codec::limits& bounds);
+    /// Appends a slice to `large_`. Returns false if the object is gone.
+    [[nodiscard]] bool add_slice();
 
     /// Returns null if this node does not have the object, if its copy is corrupt or has changed after `settled`, or if
     /// some members do not know the latest version of its type.

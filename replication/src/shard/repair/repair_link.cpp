@@ -29,8 +29,7 @@ constexpr unsigned part_bits_max = 10;
 /// A round records at most this many differences, and contradictions are found only among these.
 constexpr std::size_t recorded_max = 4096;
 
-[[nodiscard]] codec::limits limits_of(const codec::limits& own, const link_peer& to) noexcept {
-    codec::limits bounds = lowered(own, to.capabilities);
+[[nodiscard]] codec::limits limits_of_answers(codec::limits bounds) noexcept {
     bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, answer_bytes);
     return bounds;
 }
@@ -38,7 +37,7 @@ constexpr std::size_t recorded_max = 4096;
 } // namespace
 
 repair_link::repair_link(const repair_context& context, link_id id, const link_peer& to)
-    : context_(context), id_(id), bounds_(limits_of(context.frames, to)), answers_(context.index),
+    : context_(context), id_(id), bounds_(limits_of_answers(context.frames)), answers_(context.index),
       fetcher_(context.objects, context.index), server_(context.objects, context.index), seen_{to.replica} {}
 
 void repair_link::receive(const codec::received_frame& frame) {
@@ -215,7 +214,7 @@ net::monotonic_time repair_link::answer_request(net::monotonic_time now, protoco
     if (!server_.prepare(*requested_)) {
         return now;
     }
-    if (const auto due = server_.prepare_slices(*requested_, bounds_, last_settled(), now)) {
+    if (const auto due = server_.prepare_slices(*requested_, last_settled(), now)) {
         return *due;
     }
     out.send(id_, server_.answer(*std::exchange(requested_, std::nullopt), bounds_, last_settled()));
@@ -334,7 +333,7 @@ void repair_link::take_probe(codec::merkle_request request) {
 
 void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out) {
     const std::vector<difference> joined =
-        fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), context_.frames), context_.frames);
+        fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), context_.frames));
     const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
                                               repair_bytes_per_second_max);
     next_request_ =

@@ -81,7 +81,7 @@ object_store::object_store(const type_registry& types, const crdt::replica_id& s
     : types_(types), self_(self), options_(options),
       working_set_(std::make_unique<working_set>(objects_, erasure_observers_, options.unpacked_objects_min,
                                                  options.unpacked_objects_max)),
-      clock_(options.clock), key_bytes_max_(options.key_bytes_max), versions_(types) {
+      clock_(options.clock), versions_(types) {
     set_wall_time(0);
 }
 
@@ -358,7 +358,7 @@ void object_store::set_disk_full(bool is_full) noexcept {
 
 bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
     return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
-           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_ && absence_error_.empty();
+           versions_.unknown_to(type) == 0 && key.size() <= options_.key_bytes_max && absence_error_.empty();
 }
 
 void object_store::update_restriction() noexcept {
@@ -408,10 +408,10 @@ void object_store::check_change(const object_type& type, std::string_view key) c
                                 "does not open the type must declare it with type_registry::add",
                                 type.name(), unknown_to));
     }
-    if (key.size() > key_bytes_max_) {
+    if (key.size() > options_.key_bytes_max) {
         throw_error(errc::limit_exceeded, fmt::format("changing an object: expected a key of at most {} "
-                                                      "bytes (the limit that all nodes accept), found {}",
-                                                      key_bytes_max_, key.size()));
+                                                      "bytes (tuning.store.key_bytes_max), found {}",
+                                                      options_.key_bytes_max, key.size()));
     }
 }
 
@@ -444,32 +444,11 @@ bool object_store::is_current_everywhere(const object_type& type) const noexcept
 
 void object_store::select_versions(const wire_versions::member_search& find_without,
                                    const wire_versions::type_filter& is_pending) {
-    const std::vector<const object_type*> upgraded = versions_.select(find_without, is_pending);
+    const bool has_upgraded = versions_.select(find_without, is_pending);
     update_restriction();
-    std::erase_if(upgraded_, [&](const object_type* each) {
-        return versions_.id_of(*each) != each->id() || std::ranges::count(upgraded, each) > 0;
-    });
-    if (!upgraded.empty()) {
-        upgraded_.insert(upgraded_.end(), upgraded.begin(), upgraded.end());
-        unchecked_ = 0;
+    if (has_upgraded) {
         undo_.clear();
         outdated_changes_ += changes_ > 0 ? 1 : 0;
-    }
-}
-
-void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& indices) {
-    if (upgraded_.empty()) {
-        return;
-    }
-    for (; count > 0 && unchecked_ < objects_.indices(); ++unchecked_, --count) {
-        const stored_object* const object = objects_.find_at(unchecked_);
-        if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
-            !object->type().conversion()->fits_previous(*object)) {
-            indices.push_back(unchecked_);
-        }
-    }
-    if (unchecked_ >= objects_.indices()) {
-        upgraded_.clear();
     }
 }
 
@@ -542,15 +521,6 @@ void object_store::settle(stored_object& object) noexcept {
     }
     object.clear_pending();
     object.is_pending_ = false;
-}
-
-void object_store::set_aside(stored_object& object) noexcept {
-    object.is_pending_ = false;
-}
-
-void object_store::resume(std::size_t index) {
-    note_pending(working_set_->admit(objects_.at(index)));
-    note_change(objects_.at(index));
 }
 
 void object_store::sweep_pending() noexcept {

@@ -5,8 +5,7 @@
 
 namespace phoenix::replication {
 
-std::vector<const object_type*> wire_versions::select(const member_search& find_without,
-                                                      const type_filter& is_pending) {
+bool wire_versions::select(const member_search& find_without, const type_filter& is_pending) {
     const std::vector<limited_type> before = std::exchange(limited_, {});
     for (const auto& each : types_.all()) {
         const std::uint64_t id =
@@ -15,13 +14,9 @@ std::vector<const object_type*> wire_versions::select(const member_search& find_
             limited_.push_back({each.get(), id, unknown_to});
         }
     }
-    std::vector<const object_type*> upgraded;
-    for (const limited_type& each : before) {
-        if (each.id != each.type->id() && id_of(*each.type) == each.type->id()) {
-            upgraded.push_back(each.type);
-        }
-    }
-    return upgraded;
+    return std::ranges::any_of(before, [this](const limited_type& each) {
+        return each.id != each.type->id() && id_of(*each.type) == each.type->id();
+    });
 }
 
 const wire_versions::limited_type* wire_versions::find(const object_type& type) const noexcept {

@@ -203,8 +203,8 @@ net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, con
     const bool wants_all = sync_ || (lacks_objects_ && context_.acks.is_complete(from));
     const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
-    context_.out.send(from.id,
-                      codec::encode(codec::transfer_request{requests_, since_of, since}, context_.lowest));
+    context_.out.send(
+        from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, context_.options.frames));
     return net::later(now, context_.options.stall_max);
 }
 
@@ -214,7 +214,8 @@ transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t tr
 
 void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages) {
     target_->progress = now;
-    context_.out.send(from.id, codec::encode(codec::transfer_ack{target_->id(), messages}, context_.lowest));
+    context_.out.send(from.id,
+                      codec::encode(codec::transfer_ack{target_->id(), messages}, context_.options.frames));
 }
 
 void incoming_transfer::advance_vector(const batch_vector& has) {
@@ -277,8 +278,7 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
         target->bytes += codec::frame_bytes(frame.payload().size());
         context_.acks.check_type(from, message.part.type, key_text(message.part.key));
         take(now, from, frame, [&](auto& changed) {
-            return target->take(message, context_.objects, frames.object_bytes_max, changed,
-                                &context_.buffers);
+            return target->take(message, context_.objects, changed, &context_.buffers);
         });
     }
 }
@@ -384,7 +384,7 @@ void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone
 
 void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     finish_sync(now, from, errc::interrupted);
-    context_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, context_.lowest));
+    context_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, context_.options.frames));
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);
     end(now, from.has);

@@ -15,7 +15,7 @@
 namespace phoenix::replication {
 
 std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t entries_max) const {
-    const std::size_t room = std::min(entries_max, entries_per_frame(context_.lowest));
+    const std::size_t room = std::min(entries_max, entries_per_frame(context_.options.frames));
     std::vector<codec::vector_entry> missing;
     for (const auto& [origin, number] : context_.joined.vector.entries()) {
         if (number > to_.has.at(origin) && missing.size() < room) {
@@ -54,7 +54,7 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         const codec::behind message{missing_at_peer(sample_max)};
         announced_ = from_wire(message.has);
         is_optional_ = !sender_.needs_transfer();
-        context_.out.send(to_.id, codec::encode(message, context_.lowest));
+        context_.out.send(to_.id, codec::encode(message, context_.options.frames));
     }
     return next_announcement_;
 }
@@ -98,7 +98,7 @@ void outgoing_transfer::send_begin() {
                                       .objects = objects_expected_,
                                       .has_blocks = has_blocks(),
                                       .is_atomic = stage_ == stage::atomic};
-    context_.out.send(to_.id, codec::encode(begin, context_.lowest));
+    context_.out.send(to_.id, codec::encode(begin, context_.options.frames));
 }
 
 bool outgoing_transfer::has_blocks() const noexcept {
@@ -106,20 +106,20 @@ bool outgoing_transfer::has_blocks() const noexcept {
 }
 
 std::size_t outgoing_transfer::atomic_bytes_max() const noexcept {
-    const codec::limits accepted = context_.acks.members().limits_for(to_.peer.node, context_.options.frames);
-    return std::min<std::size_t>(context_.options.transfer_window_bytes, accepted.object_bytes_max);
+    return std::min<std::size_t>(context_.options.transfer_window_bytes,
+                                 context_.options.frames.object_bytes_max);
 }
 
-bool outgoing_transfer::send_atomic(const codec::limits& accepted) {
+bool outgoing_transfer::send_atomic(const codec::limits& filled) {
     // The vector of an atomic transfer must cover all of its changes.
     const std::vector<codec::vector_entry> missing = missing_at_peer();
-    if (missing.size() >= entries_per_frame(context_.lowest) || is_handing_over()) {
+    if (missing.size() >= entries_per_frame(context_.options.frames) || is_handing_over()) {
         return false;
     }
     transfer_source whole(source_->id(), context_.objects, since_, source_->reached(), sender_.readable());
     std::vector<codec::frame> frames;
     while (!whole.is_over()) {
-        frames.push_back(whole.next(context_.objects, accepted, context_.out, context_.corruption));
+        frames.push_back(whole.next(context_.objects, filled, context_.corruption));
         if (whole.bytes() > atomic_bytes_max() || whole.is_between_slices()) {
             return false;
         }
@@ -138,9 +138,9 @@ bool outgoing_transfer::withdraw_for_blocks() {
     if (!is_optional_ || !has_blocks()) {
         return false;
     }
-    context_.out.send(
-        to_.id,
-        codec::encode(codec::transfer_end{.transfer = source_->id(), .is_withdrawn = true}, context_.lowest));
+    context_.out.send(to_.id,
+                      codec::encode(codec::transfer_end{.transfer = source_->id(), .is_withdrawn = true},
+                                    context_.options.frames));
     stage_ = stage::withdrawn;
     sender_.skip({});
     return true;
@@ -239,10 +239,8 @@ bool outgoing_transfer::serve() {
     if (!source_) {
         return false;
     }
-    // Unlike batches, these objects are not forwarded, so only the limits of this peer matter.
-    const codec::limits accepted =
-        context_.options.filled(context_.acks.members().limits_for(to_.peer.node, context_.options.frames));
-    if (stage_ == stage::deferred && send_atomic(accepted)) {
+    const codec::limits filled = context_.options.filled();
+    if (stage_ == stage::deferred && send_atomic(filled)) {
         return true;
     }
     if (has_room() && withdraw_for_blocks()) {
@@ -254,9 +252,8 @@ bool outgoing_transfer::serve() {
     }
     for (const std::size_t before = source_->in_flight();
          has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
-        context_.out.send(
-            to_.id, deltas_ ? source_->next(*deltas_, accepted, context_.out)
-                            : source_->next(context_.objects, accepted, context_.out, context_.corruption));
+        context_.out.send(to_.id, deltas_ ? source_->next(*deltas_, filled)
+                                          : source_->next(context_.objects, filled, context_.corruption));
         if (source_->is_between_slices()) {
             break;
         }
@@ -278,8 +275,7 @@ bool outgoing_transfer::serve() {
 }
 
 void outgoing_transfer::check() const noexcept {
-    const std::size_t frame_max =
-        codec::frame_bytes(context_.options.filled(context_.options.frames).frame_bytes_max);
+    const std::size_t frame_max = codec::frame_bytes(context_.options.filled().frame_bytes_max);
     PHOENIX_ASSERT(!source_ || source_->in_flight() < context_.options.transfer_window_bytes + frame_max,
                    "a transfer exceeds its window by less than a frame", source_ ? source_->in_flight() : 0,
                    context_.options.transfer_window_bytes, frame_max);

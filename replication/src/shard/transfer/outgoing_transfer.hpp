@@ -121,7 +121,7 @@ private:
 
     void send_begin();
     /// Sends the whole transfer. Returns false, and sends nothing, if that is too much for one turn.
-    [[nodiscard]] bool send_atomic(const codec::limits& accepted);
+    [[nodiscard]] bool send_atomic(const codec::limits& filled);
     /// True if this node is stale for the peer, and the peer can join batches of this node.
     [[nodiscard]] bool is_handing_over() const;
     /// Returns the earliest time at which a handover may send objects.

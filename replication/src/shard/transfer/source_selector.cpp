@@ -261,8 +261,8 @@ void source_selector::send_subscriptions() {
         for (const bool cancels : {true, false}) {
             codec::batch_subscription message{{}, cancels};
             for (const auto& [origin, is_cancelled] : changes) {
-                if (message.origins.size() == entries_per_frame(context_.lowest)) {
-                    context_.out.send(link, codec::encode(message, context_.lowest));
+                if (message.origins.size() == entries_per_frame(context_.options.frames)) {
+                    context_.out.send(link, codec::encode(message, context_.options.frames));
                     message.origins.clear();
                 }
                 if (is_cancelled == cancels) {
@@ -270,7 +270,7 @@ void source_selector::send_subscriptions() {
                 }
             }
             if (!message.origins.empty()) {
-                context_.out.send(link, codec::encode(message, context_.lowest));
+                context_.out.send(link, codec::encode(message, context_.options.frames));
             }
         }
     }

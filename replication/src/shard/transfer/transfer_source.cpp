@@ -5,8 +5,6 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "shard/delta/part_assembly.hpp"
-
 #include <algorithm>
 #include <utility>
 
@@ -33,7 +31,7 @@ bool transfer_source::find_next(const object_store& objects) {
 }
 
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
-                                   protocol_output& out, const corruption_check& corruption) {
+                                   const corruption_check& corruption) {
     if (large_key_) {
         return next_part(limits);
     }
@@ -47,18 +45,19 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
             sliced_.reset();
         }
         if (sliced_ || object.is_large(crdt::slice_purpose::transfer)) {
-            if (begin_slice(object, limits, out, corruption)) {
+            if (begin_slice(object, corruption)) {
                 break;
             }
             sliced_.reset();
             ++index_;
             continue;
         }
-        const std::size_t begin = states.size();
-        if ((corruption.is_corrupt && corruption.is_corrupt(object)) || !write(object, states, limits, out)) {
+        if (corruption.is_corrupt && corruption.is_corrupt(object)) {
             ++index_;
             continue;
         }
+        const std::size_t begin = states.size();
+        write(object, states);
         const std::uint64_t type = readable_.version_of(object.type());
         const bool fits = writer.fits(object.key().size(), states.size() - begin);
         if (!fits) {
@@ -94,9 +93,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     return count(writer.finish(id_, messages_));
 }
 
-bool transfer_source::write(const stored_object& object, crdt::byte_writer& states,
-                            const codec::limits& limits, protocol_output& out) {
-    const std::size_t begin = states.size();
+void transfer_source::write(const stored_object& object, crdt::byte_writer& states) {
     const std::uint64_t type = readable_.version_of(object.type());
     const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
     object_store::write_state(part ? *part : object, type, states);
@@ -104,20 +101,9 @@ bool transfer_source::write(const stored_object& object, crdt::byte_writer& stat
         !object.type().conversion()->fits_previous(object)) {
         left_out_.insert(object.type().id());
     }
-    if (is_accepted(object.key().size(), states.size() - begin, limits)) {
-        return true;
-    }
-    out.log(net::log_level::error, "too_large",
-            "an object is left out of a state transfer, since the receiver does not accept it: " +
-                describe_too_large(object, states.size() - begin, limits),
-            {{"key", std::string(object.key())}, {"bytes", states.size() - begin}});
-    states.truncate(begin);
-    left_out_.insert(type);
-    return false;
 }
 
-bool transfer_source::begin_slice(const stored_object& object, const codec::limits& limits,
-                                  protocol_output& out, const corruption_check& corruption) {
+bool transfer_source::begin_slice(const stored_object& object, const corruption_check& corruption) {
     if (!sliced_) {
         sliced_ = sliced_object{&object.type(), std::string(object.key())};
     }
@@ -131,9 +117,7 @@ bool transfer_source::begin_slice(const stored_object& object, const codec::limi
     const std::unique_ptr<stored_object> slice =
         sliced_->is_checked ? object.slice(sliced_->cursor) : object.type().create(object.key());
     crdt::byte_writer state(crdt::large_strings::shared);
-    if (!write(*slice, state, limits, out)) {
-        return false;
-    }
+    write(*slice, state);
     if (sliced_->is_checked) {
         sliced_->cursor.adapt(state.size());
     }

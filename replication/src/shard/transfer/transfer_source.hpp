@@ -8,7 +8,6 @@
 #include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/protocol.hpp>
 
 #include "shard/delta/readable_types.hpp"
 
@@ -30,7 +29,7 @@ namespace phoenix::replication {
 struct transfer_mark {
     std::size_t index = 0;
     std::uint64_t until = 0;
-    /// The types whose objects were left out, entirely or in part (codec::transfer_end::left_out).
+    /// The types of which the peer's version cannot hold all data (codec::transfer_end::left_out).
     std::set<std::uint64_t> left_out = {};
 };
 
@@ -65,12 +64,10 @@ public:
     [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
 
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
-    /// after the final frame. Objects that exceed `limits` are left out and logged, since the peer would refuse the
-    /// whole transfer. The final frame lists the types of these objects. It also lists a type if the peer has an older
-    /// version that cannot hold the whole state. Corrupt objects are left out, too: the
-    /// peer gets them in a later repair.
+    /// after the final frame. The final frame lists each type of which the peer has an older version that cannot hold
+    /// the whole state. Corrupt objects are left out: the peer gets them in a later repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
-                                    protocol_output& out, const corruption_check& corruption = {});
+                                    const corruption_check& corruption = {});
 
     /// True if the next frame begins a further slice, which is enough work for a turn of its own.
     [[nodiscard]] bool is_between_slices() const noexcept { return sliced_ && !large_key_; }
@@ -102,12 +99,10 @@ private:
         std::uint64_t slices = 0;
     };
 
-    /// Appends the state of an object or slice to `states`. Returns false if it is left out instead.
-    [[nodiscard]] bool write(const stored_object& object, crdt::byte_writer& states,
-                             const codec::limits& limits, protocol_output& out);
-    /// Passes the next slice to begin_parts(). Returns false if the rest of the object is left out instead.
-    [[nodiscard]] bool begin_slice(const stored_object& object, const codec::limits& limits,
-                                   protocol_output& out, const corruption_check& corruption);
+    /// Appends the state of an object or slice to `states`.
+    void write(const stored_object& object, crdt::byte_writer& states);
+    /// Passes the next slice to begin_parts(). Returns false if the object is corrupt.
+    [[nodiscard]] bool begin_slice(const stored_object& object, const corruption_check& corruption);
     /// Keeps the state of an object that is too large for a frame. Its parts are sent after the current frame.
     void begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state);
     [[nodiscard]] codec::frame next_part(const codec::limits& limits);

@@ -73,10 +73,9 @@ std::uint64_t transfer_target::take(const codec::transfer_objects_view& message,
 }
 
 std::uint64_t transfer_target::take(const codec::transfer_part& message, object_store& objects,
-                                    std::size_t bytes_max, std::vector<std::size_t>& changed,
-                                    crdt::buffer_allocator* buffers) {
+                                    std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers) {
     expect_next(message.sequence);
-    if (part_.take(message.part, bytes_max, buffers)) {
+    if (part_.take(message.part, buffers)) {
         const part_assembly parts = std::exchange(part_, {});
         take_state(objects, parts.type(), parts.key(), changed,
                    [&] { return join_parts(objects, parts, message); });
@@ -88,7 +87,7 @@ std::uint64_t transfer_target::take(const codec::transfer_part& message, object_
 std::optional<std::size_t> transfer_target::join_parts(object_store& objects, const part_assembly& parts,
                                                        const codec::transfer_part& last) {
     if (last.slice == 0) {
-        // The sender gives up an object that was erased, is corrupt, or has a slice that is too large.
+        // The sender gives up an object that was erased, or is corrupt.
         drop_slices(objects);
         if (!last.has_more_slices) {
             return objects.join_state(parts.type(), parts.key(), parts.whole());
@@ -128,8 +127,7 @@ void transfer_target::take_held(object_store& objects, const codec::limits& limi
         if (each.kind() == codec::frame_kind::transfer_objects) {
             take(codec::transfer_objects_view::read(each.payload(), limits), objects, changed);
         } else {
-            take(codec::decode<codec::transfer_part>(each.payload(), limits), objects,
-                 limits.object_bytes_max, changed);
+            take(codec::decode<codec::transfer_part>(each.payload(), limits), objects, changed);
         }
     }
 }

@@ -40,9 +40,9 @@ public:
     std::uint64_t take(const codec::transfer_objects_view& message, object_store& objects,
                        std::vector<std::size_t>& changed);
 
-    /// Like the overload above, for one part of an object. The object is joined when its last part has arrived. Objects
-    /// of more than `bytes_max` are refused. For `buffers`, see part_assembly::take().
-    std::uint64_t take(const codec::transfer_part& message, object_store& objects, std::size_t bytes_max,
+    /// Like the overload above, for one part of an object. The object is joined when its last part has arrived. For
+    /// `buffers`, see part_assembly::take().
+    std::uint64_t take(const codec::transfer_part& message, object_store& objects,
                        std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
 
     [[nodiscard]] bool is_atomic() const noexcept { return is_atomic_; }

@@ -37,9 +37,10 @@ enum class close_reason : std::uint16_t {
     wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
     altered,                ///< bytes were changed, dropped, repeated or reordered on their way
     too_many_admin_clients, ///< the node has reached its limit on sessions with admin clients
-    restrictive,  ///< one side lacks a type of the other's cluster, or would lower one of its limits
-    incompatible, ///< the two sides have incompatible shapes or versions of some data
-    banned,       ///< one of the two nodes was removed for good, and still has its old data
+    restrictive,            ///< one side lacks a type of the other's cluster
+    incompatible,           ///< the two sides have incompatible shapes or versions of some data
+    banned,                 ///< one of the two nodes was removed for good, and still has its old data
+    unequal_limits,         ///< the two members have different codec::limits
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

@@ -125,8 +125,8 @@ struct delta_tuning {
     /// end of the turn. The objects are then encoded while they are still in the CPU cache.
     std::size_t batch_objects_max = 256;
 
-    /// Maximum total size of an atomic batch, which other nodes apply in one step (object_store::keep_together). The
-    /// lowest `frames.object_bytes_max` in the cluster is a further limit. If the total exceeds either limit, the
+    /// Maximum total size of an atomic batch, which other nodes apply in one step (object_store::keep_together).
+    /// `frames.object_bytes_max` is a further limit. If the total exceeds either limit, the
     /// changes are applied batch by batch, so that a single step does not block a node for long.
     std::size_t atomic_batch_bytes_max = 16UL * 1024 * 1024;
 
@@ -140,9 +140,7 @@ struct delta_tuning {
     net::nanoseconds stall_max = std::chrono::seconds(10);
     ack_options acks = {};
 
-    /// Limits of frames and objects that this node accepts. This node's own batches stay within the lowest limits of
-    /// all members, since batches are forwarded unchanged. Limits can therefore be raised one node at a time. Lower
-    /// them only if no object or key exceeds the new limits.
+    /// Must be equal on all members (docs/reference/guarantees.md, "Limits").
     codec::limits frames = {};
 
     /// Maximum size of frames that carry changes or objects. A lower `frames.frame_bytes_max` takes precedence. A frame
@@ -374,7 +372,6 @@ struct node_tuning {
 };
 
 struct client_tuning {
-    codec::limits frames = {};
     session_tuning session = {};
 };
 

@@ -12,6 +12,7 @@
 // state are valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once
 
+#include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/replica.hpp>
@@ -140,15 +141,15 @@ public:
     void compact(std::size_t index, std::span<const std::byte> stable = {});
 
     /// Returns the ids of the types for which this node has skipped objects or changes, in ascending order. Data is
-    /// skipped if its type is not registered here, or if it exceeds this node's limits.
+    /// skipped if its type is not registered here, or if this node's version of the type cannot hold it.
     [[nodiscard]] const std::vector<std::uint64_t>& skipped_types() const noexcept { return skipped_types_; }
 
     /// Adds a type to skipped_types(). Throws errc::limit_exceeded if there are too many.
     void skip_type(std::uint64_t id);
 
     /// Selects the version in which each type is sent and stored. If a member lacks that version, changing an object of
-    /// the type throws errc::unsupported_type. A change that the version cannot express is undone (tentative_change.hpp),
-    /// or held back until find_unsent() finds it. Call this when the members or the formats have changed.
+    /// the type throws errc::unsupported_type. A change that the version cannot express is undone (tentative_change.hpp).
+    /// Call this when the members or the formats have changed.
     void select_versions(const wire_versions::member_search& find_without,
                          const wire_versions::type_filter& is_pending);
 
@@ -163,27 +164,17 @@ public:
     /// A number that grows whenever a journal of this store's changes may have gained a version that is no longer selected.
     [[nodiscard]] std::uint64_t outdated_changes() const noexcept { return outdated_changes_; }
 
-    /// Appends the indices of objects whose data was held back because the previously selected version could not
-    /// express it. Each call continues the search, and checks up to `count` objects. Pass the indices to publish().
-    void find_unsent(std::size_t count, std::vector<std::size_t>& indices);
-
-    /// True until find_unsent() has checked all objects.
-    [[nodiscard]] bool may_have_unsent() const noexcept { return !upgraded_.empty(); }
-
     /// True if all members know the type, and hash equal objects of it alike.
     [[nodiscard]] bool is_comparable(const object_type& type) const noexcept;
 
     /// True if the type is comparable, and its latest version is selected.
     [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept;
 
-    /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.
-    void limit_keys(std::size_t bytes) noexcept { key_bytes_max_ = std::min(bytes, options_.key_bytes_max); }
+    /// The limit for each value or element that a local change writes. A mutator that is given a larger one throws
+    /// errc::limit_exceeded, and changes nothing.
+    [[nodiscard]] const crdt::detail::value_limit& value_limit() const noexcept { return value_limit_; }
 
-    /// The size of the largest encoded delta that all members accept, in bytes. The store learns a delta's size only
-    /// after the change, so a program that takes values of any size must refuse larger ones itself.
-    [[nodiscard]] std::uint64_t delta_bytes_max() const noexcept { return delta_bytes_max_; }
-
-    void set_delta_bytes_max(std::uint64_t bytes) noexcept { delta_bytes_max_ = bytes; }
+    void limit_values(std::uint64_t bytes_max) noexcept { value_limit_.bytes_max = bytes_max; }
 
     /// Writes the object's pending delta in the selected version (select_versions), and returns that version's id.
     std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const;
@@ -206,15 +197,10 @@ public:
     /// Returns the objects with pending changes, sorted by type id and key; valid until a change or sweep_pending().
     [[nodiscard]] std::span<stored_object* const> sorted_pending();
 
-    /// settle() clears an object's pending delta once a batch contains it. set_aside() keeps the delta out of batches
-    /// until the object changes. Call sweep_pending() after either.
+    /// Clears an object's pending delta once a batch contains it. Call sweep_pending() afterwards.
     void settle(stored_object& object) noexcept;
-    void set_aside(stored_object& object) noexcept;
 
-    /// Makes the changes of an object pending again after set_aside().
-    void resume(std::size_t index);
-
-    /// Removes from sorted_pending() the objects that were settled or set aside.
+    /// Removes from sorted_pending() the objects that were settled.
     void sweep_pending() noexcept;
 
     /// Makes every other node apply all pending changes in one step. The step also includes any further changes that
@@ -292,7 +278,7 @@ public:
     [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
     void check_change(const object_type& type, std::string_view key) const;
 
-    /// The number of the last change; 0 before the first. Joining a delta, publish() and resume() count as changes even
+    /// The number of the last change; 0 before the first. Joining a delta and publish() count as changes even
     /// if the state stays the same. So an object's last change is never older than the last batch containing it.
     [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
 
@@ -425,7 +411,7 @@ private:
     void change_object(std::string_view key, Change&& change) {
         const object_type& type = types_.at<T>();
         std::unique_ptr<tentative_change> trial;
-        if (is_restricted_ || key.size() > key_bytes_max_) [[unlikely]] {
+        if (is_restricted_ || key.size() > options_.key_bytes_max) [[unlikely]] {
             trial = begin_restricted_change(type, key);
         }
         auto& object = static_cast<typed_object<T>&>(find_or_create(type, key));
@@ -434,6 +420,7 @@ private:
         note_change(object);
         const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
+        const crdt::detail::value_limit::scope limited(value_limit_);
         if constexpr (expirable<T>) {
             const bool is_recording = deadlines_.is_recording();
             const std::uint64_t before = is_recording ? deadline_of(object) : 0;
@@ -538,18 +525,14 @@ private:
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
-    /// The maximum key length that is acceptable to this node and to all members.
-    std::size_t key_bytes_max_;
-    std::uint64_t delta_bytes_max_ = UINT64_MAX;
+    crdt::detail::value_limit value_limit_{UINT64_MAX, "tuning.delta.frames.object_bytes_max",
+                                           errc::limit_exceeded};
     wire_versions versions_;
     std::vector<const object_type*> mixed_types_;
     undo_logs undo_;
     crdt::reclaimer reclaimer_;
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
-    /// The types whose objects find_unsent() checks, and the index from which it continues.
-    std::vector<const object_type*> upgraded_;
-    std::size_t unchecked_ = 0;
     std::uint64_t last_removal_ = 0;
     /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
     crdt::used_numbers used_;

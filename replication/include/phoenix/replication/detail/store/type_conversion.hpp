@@ -30,7 +30,7 @@ public:
     [[nodiscard]] virtual std::vector<std::byte> from_previous(const crdt::byte_source& previous) const = 0;
     [[nodiscard]] virtual std::vector<std::byte> to_previous(std::span<const std::byte> latest) const = 0;
 
-    /// False if a part of the object's state is withheld, because the previous version cannot express it.
+    /// False if the previous version cannot express a part of the object's state.
     [[nodiscard]] virtual bool fits_previous(const stored_object& object) const = 0;
 
     /// Takes the pending delta out of an object, so that the delta of the next change can be examined alone.
@@ -45,9 +45,8 @@ private:
     std::string previous_shape_;
 };
 
-/// `Up` and `Down` convert whole states. If `Withholds`, a change is also accepted if a later join can add the part
-/// that `Down` drops.
-template <class T, class Previous, class Up, class Down, bool Withholds>
+/// `Up` and `Down` convert whole states.
+template <class T, class Previous, class Up, class Down>
 class typed_conversion final : public type_conversion {
 public:
     typed_conversion(std::string shape, Up up, Down down)
@@ -64,7 +63,7 @@ private:
 
     bool fits_previous(const stored_object& object) const override {
         const state_view<T> state(object);
-        return !Withholds || state->leq(up_(down_(*state)));
+        return state->leq(up_(down_(*state)));
     }
 
     std::unique_ptr<object_delta> begin_change(stored_object& object) const override {
@@ -79,8 +78,7 @@ private:
         const T delta = std::exchange(pending, std::move(static_cast<typed_delta<T>&>(earlier).delta));
         std::vector<std::byte> encoded = crdt::encode(delta);
         try {
-            const T received = up_(down_(delta));
-            if (crdt::encode(received) != encoded && (!Withholds || delta.leq(received))) {
+            if (crdt::encode(up_(down_(delta))) != encoded) {
                 return std::nullopt;
             }
         } catch (const std::exception&) {

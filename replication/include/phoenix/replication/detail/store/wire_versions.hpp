@@ -20,9 +20,9 @@ public:
 
     using type_filter = std::function<bool(const object_type&)>;
 
-    /// Selects the version of each type. `is_pending` is asked for those that have a previous version. Returns the
-    /// types that have switched to their latest version.
-    std::vector<const object_type*> select(const member_search& find_without, const type_filter& is_pending);
+    /// Selects the version of each type. `is_pending` is asked for those that have a previous version. Returns true
+    /// if a type has switched to its latest version.
+    bool select(const member_search& find_without, const type_filter& is_pending);
 
     [[nodiscard]] std::uint64_t id_of(const object_type& type) const noexcept {
         const limited_type* const limited = find(type);
