@@ -112,8 +112,9 @@ public:
     };
 
     /// `configured` is the list of members; if it is empty, every known node is one.
-    explicit causal_lab(std::vector<node_id> configured = {}, const causal::causal_options& settings = {})
-        : options(settings), configured_(std::move(configured)) {}
+    explicit causal_lab(std::vector<node_id> configured = {}, const causal::causal_options& settings = {},
+                        std::uint32_t frame_bytes = codec::limits().frame_bytes_max)
+        : options(settings), frame_bytes_max(frame_bytes), configured_(std::move(configured)) {}
 
     /// Starts a new incarnation of a node, with `options`. If `service` is given, it replaces the process's own.
     lab_process& start(node_id node, causal::causal_service* service = nullptr);
@@ -135,7 +136,7 @@ public:
     [[nodiscard]] std::string inject(const lab_process& from, lab_process& to, const codec::frame& frame);
 
     causal::causal_options options;
-    std::uint32_t frame_bytes_max = codec::limits{}.frame_bytes_max;
+    const std::uint32_t frame_bytes_max;
 
 private:
     /// Returns true if anything happened.

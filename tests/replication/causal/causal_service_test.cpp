@@ -21,8 +21,9 @@ namespace {
 
 /// Three members in a full mesh, all of which have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& options = {}, std::vector<node_id> members = {1, 2, 3})
-        : causal_lab(std::move(members), options), ann(start(1)), bob(start(2)), cat(start(3)) {
+    explicit trio(const causal::causal_options& options = {}, std::vector<node_id> members = {1, 2, 3},
+                  std::uint32_t frame_bytes = codec::limits().frame_bytes_max)
+        : causal_lab(std::move(members), options, frame_bytes), ann(start(1)), bob(start(2)), cat(start(3)) {
         link(ann, bob);
         link(bob, cat);
         link(ann, cat);
@@ -31,6 +32,19 @@ struct trio : causal_lab {
     lab_process& ann;
     lab_process& bob;
     lab_process& cat;
+};
+
+struct small_trio : trio {
+    small_trio() : trio({}, {1, 2, 3}, 1024) {}
+
+    /// Says words that fill more than three frames together, and returns them.
+    static std::string say_much(lab_process& speaker) {
+        const std::string word(749, 'x');
+        for (int count = 0; count < 4; ++count) {
+            speaker.say(word);
+        }
+        return word + " " + word + " " + word + " " + word;
+    }
 };
 
 [[nodiscard]] std::error_code refusal_of(lab_process& speaker, std::string_view word,
@@ -287,10 +301,7 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_needs_a_frame_of_its_own_is_fetched, t
     BOOST_TEST((cat.heard == large + " "));
 }
 
-BOOST_FIXTURE_TEST_CASE(an_operation_must_fit_into_the_frames_of_all_members, trio) {
-    frame_bytes_max = 1024;
-    isolate(cat);
-    link(bob, start(3));
+BOOST_FIXTURE_TEST_CASE(an_operation_must_fit_into_the_frames_of_all_members, small_trio) {
     BOOST_TEST((refusal_of(ann, std::string(1000, 'x')) == errc::limit_exceeded));
     BOOST_TEST(!refusal_of(ann, std::string(800, 'x')));
 }
@@ -367,12 +378,10 @@ BOOST_FIXTURE_TEST_CASE(nothing_is_stable_while_a_former_incarnation_is_linked, 
 
 // --- Starting and stopping.
 
-BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publishes, trio) {
-    const std::string long_word(3000, 'x');
-    cat.say(long_word);
+BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publishes, small_trio) {
+    const std::string long_word = say_much(cat);
     run_for(1s);
     isolate(cat);
-    frame_bytes_max = 1024;
     lab_process& new_cat = start(3);
     BOOST_TEST((new_cat.say("back") == errc::queued));
     link(ann, new_cat);
@@ -382,11 +391,10 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publi
     BOOST_TEST(bob.counted().late == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stalled_state_transfer_continues_from_another_peer, trio) {
-    ann.say(std::string(3000, 'x'));
+BOOST_FIXTURE_TEST_CASE(a_stalled_state_transfer_continues_from_another_peer, small_trio) {
+    say_much(ann);
     run_for(1s);
     isolate(cat);
-    frame_bytes_max = 1024;
     lab_process& new_cat = start(3);
     connect(ann, new_cat);
     between(ann, new_cat).holds_bulk = true;

@@ -31,7 +31,10 @@ const type_registry& types() {
 }
 
 struct upgrade_lab {
-    explicit upgrade_lab(const delta_options& options) : bench(3, options, types()) {}
+    explicit upgrade_lab(const delta_options& options) : bench(3, options, types()) {
+        // add_leftovers() needs a time in the past.
+        bench.pass(3 * options.stall_max);
+    }
 
     /// Gives node 0 ten `tally` objects from a batch that no node has, and for which it has waited long enough.
     void add_leftovers() {

@@ -372,7 +372,8 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     BOOST_TEST(rejects(guest->open<visits>("hits").update<words>(add_word{"tea"}), "expected"));
     BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").update(increment{}), "upgrade members"));
     BOOST_TEST(rejects(shelf.expire_after(1s), "crdt::expiring"));
-    BOOST_TEST(rejects(shelf.update(add_word{std::string(2'000'000, 'x')}), "at most"));
+    BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{std::string(2'000'000, 'x')})),
+                           errc::limit_exceeded, "at most"));
     unstable::objects(*lab[1]).set_disk_full(true);
     BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{"tea"})), errc::unavailable, "disk"));
     set_client_handler<words>(*lab[1], {});

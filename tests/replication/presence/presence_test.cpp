@@ -362,7 +362,9 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of
 
 BOOST_AUTO_TEST_CASE(nodes_whose_frames_are_too_small_for_presence_stay_linked) {
     test_cluster small;
-    for (test_node& each : small.add_mesh(2)) {
+    small.add();
+    small.add();
+    for (test_node& each : small.nodes()) {
         each.options.tuning.delta.frames.frame_bytes_max = 4096;
         each.options.tuning.store.key_bytes_max = each.options.tuning.delta.frames.key_bytes_max = 64;
     }

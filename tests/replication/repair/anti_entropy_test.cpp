@@ -115,7 +115,7 @@ struct fetch_lab {
             now = server.prepare_slices(request, settled, *now);
         }
         const codec::frame answer = server.answer(request, {}, settled);
-        fetcher.take(codec::decode<codec::object_copies>(answer.payload(), {}), {});
+        fetcher.take(codec::decode<codec::object_copies>(answer.payload(), {}));
         int turns = 0;
         for (; fetcher.has_slices(); ++turns) {
             fetcher.join_slice();
@@ -251,8 +251,7 @@ BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
     fetch_lab here;
     const std::vector<std::byte> bytes(9, std::byte{0xff});
     const codec::object_copy copy{lab_types().at<text_set>().id(), key_bytes_of("basket"), bytes, 0};
-    here.fetcher.take({here.ask(object_fetcher::purpose::receive).request, {copy}, 0, bytes.size(), true},
-                      {});
+    here.fetcher.take({here.ask(object_fetcher::purpose::receive).request, {copy}, 0, bytes.size(), true});
     BOOST_CHECK_THROW(here.fetcher.join_slice(), std::system_error);
 }
 

@@ -303,8 +303,8 @@ public:
     [[nodiscard]] net::task<result<>> reach(const causal_token& token, net::nanoseconds timeout);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
-    /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails. The
-    /// changes then stay in memory. Throws errc::invalid_options if node_options::directory is empty.
+    /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails.
+    /// The changes then stay in memory. Throws errc::invalid_options if node_options::directory is empty.
     [[nodiscard]] net::task<result<>> until_durable();
 
     /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers'

@@ -148,8 +148,8 @@ public:
     void skip_type(std::uint64_t id);
 
     /// Selects the version in which each type is sent and stored. If a member lacks that version, changing an object of
-    /// the type throws errc::unsupported_type. A change that the version cannot express is undone (tentative_change.hpp).
-    /// Call this when the members or the formats have changed.
+    /// the type throws errc::unsupported_type. A change that the version cannot express is undone
+    /// (tentative_change.hpp). Call this when the members or the formats have changed.
     void select_versions(const wire_versions::member_search& find_without,
                          const wire_versions::type_filter& is_pending);
 
