@@ -97,7 +97,7 @@ struct copied_value {
 /// Replaces a key by the value, and replies with `result`. Like SADD and HSET, it is not atomic for many elements.
 template <class Call>
 steps store_value(Call c, std::string_view key, copied_value* value, std::size_t result) {
-    c.expect_writable_size(value->bytes);
+    c.reserve_copy(value->bytes);
     if (!c.keys().remove(key)) {
         c.skip_write();
     }
@@ -398,7 +398,7 @@ void replace_destination(const raft_call& c, raft_value value) {
 void copy_key(raft_call& c, bool replaces) {
     const bool copies = can_copy(c, replaces);
     if (copies) {
-        c.expect_writable_size(c.keys().find(c[1])->bytes());
+        c.reserve_copy(c.keys().find(c[1])->bytes());
         replace_destination(c, *c.keys().find(c[1]));
     }
     c.reply.integer(copies ? 1 : 0);

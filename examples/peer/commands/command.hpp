@@ -126,7 +126,7 @@ struct call : basic_call {
     [[nodiscard]] std::uint64_t next_sample() const noexcept { return owner.next_sample(); }
 
     /// Refuses a write that is too large, if its size cannot be told from the request.
-    void expect_writable_size(std::size_t bytes) const { owner.expect_writable_size(bytes, "ERR"); }
+    void reserve_copy(std::size_t bytes) const { owner.expect_writable_size(bytes, "ERR"); }
 
     // --- Times, in milliseconds. Deadlines refer to the clock of the keys, and Unix times to that of the clients.
 

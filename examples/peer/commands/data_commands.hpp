@@ -490,7 +490,7 @@ template <class Call>
 void run_smove(Call& c) {
     if constexpr (Call::is_ordinary) {
         c.keys().check_start_anew(c[1]);
-        c.expect_writable_size(c[3].size() + element_overhead);
+        c.reserve_copy(c[3].size() + element_overhead);
     }
     const auto* const source = c.find(c[1], redis_value::type::set);
     const bool is_member = has_member(source, c[3]);

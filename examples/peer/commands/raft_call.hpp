@@ -49,7 +49,7 @@ public:
 
     [[nodiscard]] std::uint64_t next_sample() const noexcept { return keys_.next_sample(); }
 
-    void expect_writable_size(std::size_t bytes) const { keys_.reserve_copy(bytes); }
+    void reserve_copy(std::size_t bytes) const { keys_.reserve_copy(bytes); }
 
     /// The cluster time. It is rounded up, so that no key expires early.
     [[nodiscard]] std::uint64_t now() const noexcept { return static_cast<std::uint64_t>(unix_now()); }

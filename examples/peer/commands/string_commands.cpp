@@ -196,7 +196,7 @@ void run_setrange(raft_call& c) {
         c[3].empty() ? before : std::max(before, static_cast<std::size_t>(offset) + c[3].size());
     if (after > before) {
         check_raft_string_size(after);
-        c.expect_writable_size(after - before);
+        c.reserve_copy(after - before);
     }
     if (!c[3].empty()) {
         auto& text = std::get<std::string>(c.keys().change(c[1]));

@@ -133,7 +133,7 @@ void raft_keyspace::set_expiry(std::string_view key, std::optional<unix_millisec
                              : std::nullopt);
 }
 
-void raft_keyspace::expect_writable_size(std::size_t bytes) {
+void raft_keyspace::reserve_copy(std::size_t bytes) {
     constexpr std::size_t bytes_max = 16UL * 1024 * 1024;
     if (copied_bytes_ + bytes > bytes_max) {
         throw std::length_error(

@@ -149,7 +149,7 @@ public:
 
     /// Accounts for data that a command creates although its request does not contain it. Throws std::length_error
     /// above 16 MiB in one entry. Without a bound, a small entry could exhaust the memory of all peers.
-    void expect_writable_size(std::size_t bytes);
+    void reserve_copy(std::size_t bytes);
 
     /// Numbers the random samples. Local reads do not affect the numbers that an entry gets.
     [[nodiscard]] std::uint64_t next_sample() noexcept { return (index_.value << 32) + ++samples_; }

@@ -37,13 +37,14 @@ struct trio : causal_lab {
 struct small_trio : trio {
     small_trio() : trio({}, {1, 2, 3}, 1024) {}
 
-    /// Says words that fill more than three frames together, and returns them.
+    /// Says words that fill more than three frames together. Returns them, as a node hears them in a state.
     static std::string say_much(lab_process& speaker) {
-        const std::string word(749, 'x');
-        for (int count = 0; count < 4; ++count) {
-            speaker.say(word);
+        std::string all;
+        for (const char letter : {'a', 'b', 'c', 'd'}) {
+            speaker.say(std::string(749, letter));
+            all += "[" + std::string(749, letter) + "] ";
         }
-        return word + " " + word + " " + word + " " + word;
+        return all;
     }
 };
 
@@ -379,15 +380,16 @@ BOOST_FIXTURE_TEST_CASE(nothing_is_stable_while_a_former_incarnation_is_linked, 
 // --- Starting and stopping.
 
 BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publishes, small_trio) {
-    const std::string long_word = say_much(cat);
+    const std::string restored = say_much(cat);
     run_for(1s);
+    const std::string heard_before = cat.heard;
     isolate(cat);
     lab_process& new_cat = start(3);
     BOOST_TEST((new_cat.say("back") == errc::queued));
     link(ann, new_cat);
-    BOOST_TEST(new_cat.heard == "[" + long_word + "] back ");
+    BOOST_TEST(new_cat.heard == restored + "back ");
     BOOST_TEST(new_cat.counted().fetches == 4U);
-    BOOST_TEST(bob.heard == long_word + " back ");
+    BOOST_TEST(bob.heard == heard_before + "back ");
     BOOST_TEST(bob.counted().late == 0U);
 }
 
