@@ -310,7 +310,7 @@ private:
     /// Empty without context::log.
     std::optional<persistence> disk_;
     change_signal ticked_;
-    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks, ticked_};
+    barriers barriers_{self(), delta_.acks(), delta_.options().frames, delta_.options().acks, ticked_};
     garbage_collector gc_;
     const std::unique_ptr<write_tracing> tracing_;
     notifier subscribers_;

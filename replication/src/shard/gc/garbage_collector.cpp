@@ -104,9 +104,6 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
             return;
         }
         delta_.close_batch(now);
-        if (delta_.has_unsendable_changes()) {
-            return;
-        }
         draft_ = barriers_.seal();
         objects_.note_barrier();
         next_seal_ = net::later(now, acks_.pace().round());
