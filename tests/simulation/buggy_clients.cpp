@@ -169,9 +169,6 @@ net::task<std::string> buggy_process::use_placement() {
 }
 
 net::task<std::string> buggy_process::use_causal_delivery() {
-    if (operations_.service().is_loading()) {
-        co_return "loading";
-    }
     (void)operations_.open<crdt::pure_counter>(key_of(id_)).publish(crdt::counter_operations::increment{1});
     ++own_.published;
     co_return "";

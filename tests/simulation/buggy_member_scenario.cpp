@@ -320,7 +320,6 @@ private:
         for (auto& [id, written] : ledger_.sound) {
             world_.lose_power(machine(node_id(id)));
             written.placed.clear();
-            written.published = 0;
         }
         world_.run_for(100ms);
         for (const auto& [id, written] : ledger_.sound) {

@@ -72,6 +72,8 @@ void causal_witness::deliver(const replication::causal::operation& delivered) {
                        "delivered " + operation_text(id) + " with a payload that was not published as such");
     } else if (id.counter <= seen_.at(id.replica)) {
         history_.blame(node_, "delivered " + operation_text(id) + " twice");
+    } else if (delivered.past != found->second.past) {
+        history_.blame(node_, "delivered " + operation_text(id) + " with a wrong past");
     } else if (!found->second.past.leq(seen_) || !history_.requests.at(request).after.leq(seen_)) {
         history_.blame(node_, "delivered " + operation_text(id) + " before one of its dependencies");
     } else if (history_.is_stability_exact && !stable_.leq(found->second.past)) {
@@ -150,6 +152,11 @@ std::string causal_witness::judge_values() const {
         return "has the sum " + std::to_string(found) + ", expected " + std::to_string(sum);
     }
     return objects_.find<set>("set").value() == elements ? "" : "has a set that contradicts its operations";
+}
+
+std::size_t causal_witness::count_orphans() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        history_.operations, [this](const auto& each) { return !each.second.past.leq(seen_); }));
 }
 
 bool causal_witness::is_compacted() const {

@@ -56,6 +56,9 @@ public:
     /// Compares the objects with the values that the history gives. Returns an error, or an empty string.
     [[nodiscard]] std::string judge_values() const;
 
+    /// Counts the published operations that have a dependency that this process has not seen.
+    [[nodiscard]] std::size_t count_orphans() const;
+
     /// True if no object keeps a timestamp.
     [[nodiscard]] bool is_compacted() const;
 

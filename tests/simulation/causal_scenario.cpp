@@ -1,5 +1,6 @@
 // 3 to 9 nodes in a random topology publish operations, some of which depend on operations of other nodes. Meanwhile,
-// networks, processes and clocks fail, a node joins late, and a node leaves for good.
+// networks, processes and clocks fail, a node joins late, and a node leaves for good. In half of the runs, the nodes
+// have disks, and at last all of them lose power together.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -25,7 +26,7 @@ namespace causal = replication::causal;
 namespace {
 
 constexpr net::nanoseconds causal_faulty = 8s;
-/// Longer than any recovery: nodes need up to 10 s to load, and 10 s to abandon a state transfer.
+/// Longer than any recovery: nodes need up to 10 s to load, and several barriers for stability.
 constexpr net::nanoseconds causal_healing_max = 45s;
 
 struct causal_machine : test_node {
@@ -38,11 +39,9 @@ struct causal_machine : test_node {
 [[nodiscard]] causal::causal_options draw_delivery(net::sim::random_source& random) {
     causal::causal_options options;
     options.queue_timeout = std::chrono::milliseconds(random.between(100, 5'000));
-    options.fetch_delay = std::chrono::milliseconds(random.between(1, 200));
-    // Each buffer is tiny in a third of the runs.
-    for (std::size_t* const bytes : {&options.queue_bytes_max, &options.pending_bytes_max,
-                                     &options.log_bytes_max, &options.window_bytes}) {
-        *bytes = random.below(3) == 0 ? random.between(100, 10'000) : *bytes;
+    // Each buffer is tiny in half of the runs.
+    for (std::size_t* const bytes : {&options.queue_bytes_max, &options.log_bytes_max}) {
+        *bytes = random.below(2) == 0 ? random.between(100, 10'000) : *bytes;
     }
     return options;
 }
@@ -50,6 +49,8 @@ struct causal_machine : test_node {
 [[nodiscard]] net::sim::plan draw_causal_plan(std::uint64_t seed, std::size_t nodes) {
     net::sim::plan plan = net::sim::plan::drawn_from(seed, causal_faulty);
     plan.faults.down_max = static_cast<std::uint32_t>(nodes);
+    // A power loss still destroys unsynced data. Full and faulty disks are left to the scenario `durable`.
+    plan.disk = {};
     return plan;
 }
 
@@ -58,13 +59,11 @@ public:
     explicit causal_cluster(const net::sim::run_options& options)
         : random_(options.seed, "causal scenario"), size_(random_.between(3, 9)),
           is_configured_(random_.below(2) == 0), is_full_mesh_(random_.below(3) == 0),
+          has_disks_(random_.below(2) == 0),
           frame_bytes_(random_.below(2) == 0 ? 8192 : codec::limits{}.frame_bytes_max),
           delivery_(draw_delivery(random_)),
           world_(options.make_world(draw_causal_plan(options.seed, size_))) {
-        if (is_configured_) {
-            delivery_.load_timeout = 1h;
-            history_.is_stability_exact = true;
-        }
+        history_.is_stability_exact = is_configured_;
         while (machines_.size() < (is_configured_ ? size_ : size_ - 1)) {
             add_machine();
         }
@@ -76,7 +75,8 @@ public:
         std::string wrong = history_.violation.empty() ? recover() : history_.violation;
         net::sim::outcome found = net::sim::conclude(world_, std::move(wrong));
         found.about = std::to_string(size_) + (is_configured_ ? " configured" : " changing") +
-                      " members in a " + (is_full_mesh_ ? "full" : "partial") + " mesh";
+                      " members in a " + (is_full_mesh_ ? "full" : "partial") + " mesh" +
+                      (has_disks_ ? ", with disks" : "");
         found.operations = history_.operations.size();
         return found;
     }
@@ -87,6 +87,8 @@ private:
         causal_machine& made = machines_.emplace_back();
         made.options = scenario_options("causal", node_id(machines_.size()));
         made.options.tuning.causal = delivery_;
+        made.options.tuning.gc.interval = 250ms;
+        made.options.directory = has_disks_ ? "/data" : "";
         made.options.life.handover_max = 100ms;
         made.options.tuning.delta.frames.frame_bytes_max = frame_bytes_;
         made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
@@ -94,6 +96,10 @@ private:
         for (node_id other = 1; other <= size_; ++other) {
             if (other < made.options.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
                 made.options.peers.push_back(test_cluster::address_of(other));
+                if (is_configured_) {
+                    // A node that names no peers does not wait for any when it loads.
+                    machines_[other - 1].options.peers.push_back(test_cluster::address_of(made.options.id));
+                }
             }
             if (is_configured_) {
                 made.options.members.push_back(other);
@@ -154,7 +160,7 @@ private:
         } catch (const std::system_error& e) {
             using enum replication::errc;
             if (e.code() != limit_exceeded && e.code() != overloaded && e.code() != stopping &&
-                e.code() != fenced) {
+                e.code() != fenced && e.code() != reloading) {
                 history_.blame(on.options.id, std::string("refused an operation: ") + e.what());
             }
             return false;
@@ -175,12 +181,25 @@ private:
             }
         }
         wrong = wrong.empty() ? converge() : wrong;
+        wrong = wrong.empty() && has_disks_ ? restart_all() : wrong;
         for (const causal_machine& each : machines_) {
             if (wrong.empty() && each.is_running() && !each.witness->judge_values().empty()) {
                 wrong = "node " + std::to_string(each.options.id) + " " + each.witness->judge_values();
             }
         }
         return wrong;
+    }
+
+    /// Precondition: all operations are stable, and therefore on all disks.
+    [[nodiscard]] std::string restart_all() {
+        const crdt::version_vector before = machines_.front().witness->seen();
+        for (const causal_machine& each : machines_) {
+            world_.lose_power(each.machine());
+        }
+        const std::string wrong = converge();
+        return !wrong.empty() || before.leq(machines_.front().witness->seen())
+                   ? wrong
+                   : "a restart of all nodes has lost stable operations";
     }
 
     [[nodiscard]] std::string converge() {
@@ -215,7 +234,7 @@ private:
                 continue;
             }
             const std::string node = "node " + std::to_string(each.options.id);
-            if (!each.is_running() || each.service->is_loading() || each->admin().is_fenced()) {
+            if (!each.is_running() || each->is_loading() || each->admin().is_fenced()) {
                 return node + " has not opened";
             }
             const causal_witness& witness = *each.witness;
@@ -223,10 +242,14 @@ private:
             if (witness.seen() != machines_.front().witness->seen()) {
                 return node + " and node 1 have delivered different operations";
             }
-            if (witness.unsettled != 0 || status.queue.operations + status.pending.operations > 0) {
+            if (witness.unsettled != 0 || status.queue.operations > 0) {
                 return node + " still has operations that wait";
             }
-            if (status.log.operations > 0 || !witness.is_compacted()) {
+            // The nodes have delivered the same, so an operation that waits must lack a dependency on all of them.
+            if (status.pending.operations > witness.count_orphans()) {
+                return node + " holds back operations whose dependencies it has";
+            }
+            if (each.service->stable() != witness.seen() || !witness.is_compacted()) {
                 return node + " has operations that do not become stable";
             }
             if (status.counters.handler_failures + status.counters.states_failed > 0) {
@@ -241,6 +264,7 @@ private:
     /// If the members are configured, no node starts without its peers. Otherwise the last one joins late.
     const bool is_configured_;
     const bool is_full_mesh_;
+    const bool has_disks_;
     const std::uint32_t frame_bytes_;
     causal::causal_options delivery_;
     causal_history history_;

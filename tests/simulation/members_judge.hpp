@@ -7,6 +7,7 @@
 
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
 

@@ -181,6 +181,17 @@ void node_impl::add(service& added) {
         metrics_.add_collector([&added](telemetry::metric_writer& out) { added.write_metrics(out); }));
 }
 
+void node_impl::add_types(const node_options& options, const std::function<void(type_registry&)>& add_to) {
+    // The disk and the peers may already have brought objects of these types.
+    if (is_running_) {
+        throw_error(errc::invalid_options, "adding a type: expected a node that does not run yet");
+    }
+    add_to(types_);
+    declare_types(formats(), types_);
+    mesh_.announce_types(handshake_of(options, types_, self()).types);
+    shard_.publish_capabilities();
+}
+
 void node_impl::members_changed() {
     // The disk or a peer may have brought the zone of an earlier process.
     if (const auto own = list_.rows().find(self().node);

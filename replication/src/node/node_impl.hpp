@@ -66,6 +66,11 @@ public:
 
     void add(service& added);
 
+    /// Registers the types of a service's own objects. Throws errc::invalid_options if the node runs.
+    void add_types(const node_options& options, const std::function<void(type_registry&)>& add_to);
+
+    [[nodiscard]] net::loop& loop() noexcept { return loop_; }
+
     [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
 
     [[nodiscard]] bool is_banned() const noexcept { return is_banned_; }
@@ -283,7 +288,7 @@ private:
     const std::uint64_t zone_;
     /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
     const std::size_t initial_members_;
-    const type_registry types_;
+    type_registry types_;
     /// Set when tick() is to be called.
     net::event work_;
     member_list list_;

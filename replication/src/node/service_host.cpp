@@ -65,8 +65,7 @@ void service_host::attach(node_impl& core) {
 
 void service_host::add(service& added) {
     if (has_started_) {
-        throw_error(errc::invalid_options,
-                    "adding a service or causal broadcast: expected a node that does not run yet");
+        throw_error(errc::invalid_options, "adding a service: expected a node that does not run yet");
     }
     add_at_any_time(added);
 }

@@ -112,6 +112,9 @@ public:
     /// Announces a bit of codec::feature in all later handshakes.
     void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }
 
+    /// Replaces handshake_options::types in all later handshakes.
+    void announce_types(std::vector<codec::type_entry> types) { state_.who.types = std::move(types); }
+
     /// Sets session_options::recovery_time, unless it is lower already. Also affects the sessions that are running.
     void limit_recovery_time(net::nanoseconds time) noexcept {
         net::nanoseconds& present = state_.options.recovery_time;

@@ -1,9 +1,11 @@
-// Causal delivery: order, fetching, bounds, stability, restarts, and peers that break the protocol.
-#include <phoenix/codec/detail/causal_messages.hpp>
-#include <phoenix/replication/detail/identity.hpp>
+// Causal delivery: order, bounds, checkpoints, stability, restarts, and the guarantees that it has from the shard.
+#include <phoenix/crdt/laws.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "causal_lab.hpp"
+#include "services/causal/causal_log.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -16,125 +18,108 @@ namespace phoenix::replication::testing {
 BOOST_AUTO_TEST_SUITE(causal_service_test)
 
 using namespace std::chrono_literals;
+using causal::detail::causal_log;
 
 namespace {
 
-/// Three members in a full mesh, all of which have loaded.
+/// A single word is worth a checkpoint once it is stable, and a few more are even before that.
+constexpr causal::causal_options small_log{.log_bytes_max = 4000};
+
+/// Three members that dial each other, and have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& options = {}, std::vector<node_id> members = {1, 2, 3})
-        : causal_lab(std::move(members), options), ann(start(1)), bob(start(2)), cat(start(3)) {
-        link(ann, bob);
-        link(bob, cat);
-        link(ann, cat);
+    explicit trio(const causal::causal_options& delivery = {}, const std::string& directory = "") {
+        for (test_node& each : nodes()) {
+            each.options.tuning.causal = delivery;
+            each.options.directory = directory;
+        }
+        settle();
     }
 
-    lab_process& ann;
-    lab_process& bob;
-    lab_process& cat;
+    std::deque<test_node>& mesh = add_mesh(3);
+    speaker& ann = add_speaker(&mesh[0]);
+    speaker& bob = add_speaker(&mesh[1]);
+    speaker& cat = add_speaker(&mesh[2]);
 };
 
-[[nodiscard]] std::error_code refusal_of(lab_process& speaker, std::string_view word,
+[[nodiscard]] std::error_code refusal_of(const speaker& who, std::string_view word,
                                          const crdt::version_vector& after = {}) {
     try {
-        speaker.say(word, after);
+        who.say(word, after);
         return {};
     } catch (const std::system_error& e) {
         return e.code();
     }
 }
 
-[[nodiscard]] bool mentions(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+/// Says the numbers from 1 to `count`.
+void count_aloud(const speaker& who, int count) {
+    for (int number = 1; number <= count; ++number) {
+        who.say(std::to_string(number));
+    }
+}
+
+[[nodiscard]] const causal_log& log_of(const speaker& who) {
+    return detail::node_access::objects(*who.host).read<causal_log>("log");
+}
+
+/// Returns what a node has heard at the very moment when it reaches a token.
+net::task<std::string> heard_at_token(const speaker* who, causal_token token) {
+    while (!who->host->has_reached(token)) {
+        co_await net::sleep_for(10us);
+    }
+    co_return who->heard;
+}
+
+net::task<std::string> heard_after(const speaker* who, net::task<result<>> waiting) {
+    const result<> waited = co_await std::move(waiting);
+    waited.throw_if_failed();
+    co_return who->heard;
 }
 
 } // namespace
 
+BOOST_AUTO_TEST_CASE(the_log_obeys_the_laws_of_crdts) {
+    const crdt::laws::subject<causal_log> subject{
+        .mutate = [](causal_log& state, const crdt::replica_id& here, crdt::laws::random_source& random) {
+            // Few ids and vectors, so that different entries and states often share one.
+            crdt::version_vector vector;
+            vector.advance({node_id(1 + random.below(2)), 1}, 1 + random.below(3));
+            const std::string text(1, random.one_in(2) ? 'a' : 'b');
+            const crdt::dot id{{node_id(1 + here.node % 2), 1}, 1 + random.below(4)};
+            causal_log delta = random.one_in(4) ? causal_log(causal::detail::checkpoint{vector, {}, text})
+                                                : causal_log(id, {vector, text});
+            state.join(delta);
+            return delta;
+        }};
+    const auto report = crdt::laws::check_all(subject);
+    BOOST_TEST(report.all_hold(), crdt::laws::to_string(report));
+}
+
 // --- Order.
 
 BOOST_FIXTURE_TEST_CASE(an_answer_waits_for_its_question, trio) {
-    between(ann, cat).is_held = true;
+    world.cut(machine(1), machine(3));
     BOOST_TEST((ann.say("tea?") == std::error_code()));
-    run_for(1ms);
+    await([&] { return !bob.heard.empty(); });
     bob.say("yes");
-    run_for(1ms);
+    await([&] { return !log_of(cat).is_bottom(); });
     BOOST_TEST(cat.heard == "");
-    BOOST_TEST(cat.service.status().pending.operations == 1U);
+    BOOST_TEST(cat.service->status().pending.operations == 1U);
 
-    between(ann, cat).is_held = false;
-    run_for(1s);
+    // The question comes through Bob, and then once more from Ann.
+    await([&] { return !cat.heard.empty(); });
+    world.heal(machine(1), machine(3));
+    world.run_for(5s);
     BOOST_TEST(cat.heard == "tea? yes ");
-    BOOST_TEST(cat.counted().fetches == 0U);
-}
-
-BOOST_FIXTURE_TEST_CASE(an_operation_that_is_fetched_and_then_pushed_is_delivered_once, trio) {
-    between(ann, cat).is_held = true;
-    ann.say("tea?");
-    run_for(1s);
-    BOOST_TEST(cat.heard == "tea? ");
-
-    between(ann, cat).is_held = false;
-    run_for(1s);
-    BOOST_TEST(cat.heard == "tea? ");
-    BOOST_TEST(cat.counted().duplicate == 1U);
-}
-
-BOOST_FIXTURE_TEST_CASE(the_operations_of_a_distant_origin_soon_arrive_only_once, trio) {
-    for (int word = 0; word < 20; ++word) {
-        between(ann, cat).is_held = true;
-        ann.say("tea?");
-        run_for(300ms);
-        between(ann, cat).is_held = false;
-        run_for(100ms);
-    }
-    BOOST_TEST(cat.counted().delivered == 20U);
-    BOOST_TEST(cat.counted().duplicate <= 3U);
-}
-
-BOOST_FIXTURE_TEST_CASE(nothing_is_fetched_while_the_backlog_of_an_origin_keeps_arriving, trio) {
-    between(ann, cat).holds_bulk = true;
-    for (int word = 0; word < 20; ++word) {
-        ann.say("tea?");
-        run_for(1ms);
-    }
-    for (const codec::frame& each : std::exchange(between(ann, cat).frames, {})) {
-        BOOST_TEST(inject(ann, cat, each) == "accepted");
-        run_for(30ms);
-    }
-    BOOST_TEST(cat.counted().delivered == 20U);
-    BOOST_TEST(cat.counted().fetches == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(with_many_links_only_peers_that_wait_get_each_report) {
-    causal_lab here;
-    lab_process& hub = here.start(1);
-    std::vector<lab_process*> others;
-    for (node_id node = 2; node <= 27; ++node) {
-        here.connect(hub, *others.emplace_back(&here.start(node)));
-    }
-    lab_process& origin = *others[0];
-    lab_process& linked = *others[1];
-    const lab_process& distant = *others[2];
-    here.connect(origin, linked);
-    here.run_for(2s);
-    for (std::uint64_t word = 1; word <= 6; ++word) {
-        const std::size_t before = here.between(hub, linked).frames_sent;
-        origin.say("tea?");
-        here.run_for(25ms);
-        BOOST_TEST(distant.counted().delivered == word);
-        BOOST_TEST((word == 1 || here.between(hub, linked).frames_sent == before));
-    }
-    here.run_for(1s);
-    BOOST_TEST(hub.is_all_stable());
-    BOOST_TEST(linked.is_all_stable());
 }
 
 BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_other, trio) {
     ann.say("tea?");
-    BOOST_TEST((cat.say("yes", ann.service.delivered()) == errc::queued));
+    BOOST_TEST((cat.say("yes", ann.service->delivered()) == errc::queued));
     BOOST_TEST((cat.say("hello") == std::error_code()));
-    run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(cat.heard == "hello tea? yes ");
-    BOOST_TEST(bob.heard == "tea? hello yes ");
+    BOOST_TEST(bob.heard.ends_with(" yes "));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_handler_may_publish, trio) {
@@ -145,7 +130,7 @@ BOOST_FIXTURE_TEST_CASE(a_handler_may_publish, trio) {
     };
     bob.say("ping");
     bob.say("later");
-    run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(ann.heard == "ping pong later ");
 }
 
@@ -153,407 +138,344 @@ BOOST_FIXTURE_TEST_CASE(a_failing_handler_is_logged_and_stops_nothing, trio) {
     bob.on_word = [](const std::string&) {
         throw std::runtime_error("spilled");
     };
-    ann.say("one");
-    ann.say("two");
-    run_for(1s);
-    BOOST_TEST(bob.heard == "one two ");
+    count_aloud(ann, 2);
+    settle();
+    BOOST_TEST(bob.heard == "1 2 ");
     BOOST_TEST(bob.counted().handler_failures == 2U);
-    BOOST_TEST(mentions(bob.said, "deliver() failed: spilled"));
+    BOOST_TEST(bob.host.has_said("deliver() failed: spilled"));
 }
 
-// --- Fetching.
-
-BOOST_AUTO_TEST_CASE(operations_and_stability_cross_a_line_of_nodes_which_then_fall_silent) {
-    causal_lab here({1, 2, 3, 4});
-    lab_process& ann = here.start(1);
-    lab_process& bob = here.start(2);
-    lab_process& cat = here.start(3);
-    lab_process& dan = here.start(4);
-    here.link(ann, bob);
-    here.link(cat, dan);
-    here.link(bob, cat);
+BOOST_FIXTURE_TEST_CASE(operations_and_stability_cross_a_line_of_nodes_which_then_fall_silent, causal_lab) {
+    const speaker& ann = add_speaker();
+    for (std::size_t before = 1; before <= 3; ++before) {
+        add_speaker(&add_dialling({before}));
+    }
+    settle();
     ann.say("tea?");
-    here.run_for(1s);
-    BOOST_TEST(dan.heard == "tea? ");
-    BOOST_TEST(ann.is_all_stable());
-    BOOST_TEST(ann.service.status().log.operations == 0U);
+    world.run_for(5s);
+    BOOST_TEST(speakers.back().heard == "tea? ");
+    BOOST_TEST(std::ranges::all_of(speakers, &speaker::is_all_stable));
 
-    const std::size_t sent = here.between(bob, cat).frames_sent;
-    here.run_for(1min);
-    BOOST_TEST(here.between(bob, cat).frames_sent == sent);
+    const object_store& objects = detail::node_access::objects(*ann.host);
+    const std::uint64_t barriers = objects.barriers_answered();
+    world.run_for(10s);
+    BOOST_TEST(objects.barriers_answered() == barriers);
 }
 
-BOOST_FIXTURE_TEST_CASE(the_operations_of_a_dead_origin_are_fetched_from_another_node, trio) {
-    between(ann, cat).is_held = true;
+BOOST_FIXTURE_TEST_CASE(the_operations_of_a_dead_origin_come_from_another_node, trio) {
+    world.cut(machine(1), machine(3));
     ann.say("farewell");
-    run_for(1ms);
-    isolate(ann);
-    run_for(1s);
+    await([&] { return !bob.heard.empty(); });
+    world.kill(machine(1));
+    world.run_for(5s);
     BOOST_TEST(cat.heard == "farewell ");
 }
 
-BOOST_FIXTURE_TEST_CASE(another_peer_is_asked_if_a_fetch_has_no_answer, trio) {
-    isolate(cat);
-    ann.say("tea?");
-    run_for(1s);
-    // Both peers have reported the operation, but the first one hears nothing, and so pushes nothing.
-    connect(ann, cat);
-    between(cat, ann).is_held = true;
-    link(bob, cat);
-    run_for(1s);
-    BOOST_TEST(cat.heard == "tea? ");
-    BOOST_TEST(cat.counted().fetches == 2U);
-}
-
 BOOST_FIXTURE_TEST_CASE(nothing_waits_for_ever_for_an_operation_whose_only_holders_died, trio) {
-    between(ann, cat).is_held = true;
+    world.cut(machine(1), machine(3));
     ann.say("secret");
-    run_for(1ms);
+    await([&] { return !bob.heard.empty(); });
     bob.say("gossip");
-    cat.say("rumour", bob.service.delivered());
-    run_for(1ms);
-    BOOST_TEST(cat.service.status().pending.operations == 1U);
+    cat.say("rumour", bob.service->delivered());
+    await([&] { return !log_of(cat).is_bottom(); });
+    restart_at_once(ann.host, net::sim::ending::lost_power);
+    restart_at_once(bob.host, net::sim::ending::lost_power);
+    world.heal(machine(1), machine(3));
 
-    isolate(ann);
-    isolate(bob);
-    BOOST_TEST(cat.service.status().pending.operations == 0U);
     BOOST_TEST((cat.say("anyone?") == std::error_code()));
-    run_for(31s);
-    BOOST_TEST(cat.heard == "anyone? ");
+    world.run_for(31s);
     BOOST_TEST((cat.lost["rumour"] == std::errc::timed_out));
-    BOOST_TEST(cat.service.status().queue.bytes == 0U);
-}
-
-// --- Bounds.
-
-BOOST_AUTO_TEST_CASE(operations_that_overflow_the_pending_queue_are_fetched_later) {
-    trio here({.pending_bytes_max = 400});
-    here.between(here.ann, here.cat).is_held = true;
-    here.ann.say("count!");
-    here.run_for(1ms);
-    for (const char* const word : {"1", "2", "3"}) {
-        here.bob.say(word);
+    BOOST_TEST(cat.service->status().queue.bytes == 0U);
+    for (const speaker& each : speakers) {
+        BOOST_TEST(each.heard == "anyone? ");
+        BOOST_TEST(each.is_all_stable());
+        BOOST_TEST(each.service->status().pending.operations == 1U);
     }
-    here.run_for(1ms);
-    BOOST_TEST(here.cat.counted().overflowed == 2U);
-    here.run_for(1s);
-    BOOST_TEST(here.cat.heard == "count! 1 2 3 ");
 }
+
+// --- Bounds and checkpoints.
 
 BOOST_AUTO_TEST_CASE(a_full_queue_refuses_only_operations_that_would_wait) {
-    trio here({.queue_bytes_max = 400});
+    const trio here({.queue_bytes_max = 400});
     here.ann.say("tea?");
-    const crdt::version_vector token = here.ann.service.delivered();
+    const crdt::version_vector token = here.ann.service->delivered();
     BOOST_TEST(!refusal_of(here.bob, "yes", token));
     BOOST_TEST((refusal_of(here.bob, "please", token) == errc::overloaded));
     BOOST_TEST(!refusal_of(here.bob, "hello"));
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_does_not_acknowledge_gets_one_window) {
-    trio here({.window_bytes = 100});
-    here.between(here.ann, here.bob).is_held = true;
-    for (int number = 0; number < 50; ++number) {
-        here.ann.say(std::string(100, 'x'));
-        here.run_for(1ms);
-    }
-    std::size_t pushed = 0;
-    for (const codec::frame& each : here.between(here.ann, here.bob).frames) {
-        pushed += each.kind() == codec::frame_kind::causal_operations ? 1 : 0;
-    }
-    BOOST_TEST(pushed < 3U);
-    here.between(here.ann, here.bob).is_held = false;
-    here.run_for(2s);
-    BOOST_TEST(here.bob.counted().delivered == 50U);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_that_missed_evicted_operations_merges_the_state_and_keeps_its_own) {
-    trio here({.log_bytes_max = 700});
-    here.isolate(here.cat);
-    here.cat.say("alone");
-    for (const char* const word : {"1", "2", "3"}) {
-        here.ann.say(word);
-    }
-    BOOST_TEST(here.ann.counted().evicted == 1U);
-    here.link(here.ann, here.cat);
-    BOOST_TEST(here.cat.heard == "alone [1] [2] [3] ");
-    BOOST_TEST((here.bob.service.delivered() == here.cat.service.delivered()));
-}
-
-BOOST_FIXTURE_TEST_CASE(an_operation_that_needs_a_frame_of_its_own_is_fetched, trio) {
-    const std::string large(500'000, 'x');
-    between(ann, cat).is_held = true;
+BOOST_FIXTURE_TEST_CASE(an_operation_may_have_a_mebibyte, trio) {
+    const std::string large(1024UL * 1024, 'x');
+    BOOST_TEST((refusal_of(ann, large + "x") == errc::limit_exceeded));
     ann.say(large);
-    run_for(1s);
+    settle();
     BOOST_TEST((cat.heard == large + " "));
 }
 
-BOOST_FIXTURE_TEST_CASE(an_operation_must_fit_into_the_frames_of_all_members, trio) {
-    frame_bytes_max = 1024;
-    isolate(cat);
-    link(bob, start(3));
-    BOOST_TEST((refusal_of(ann, std::string(1000, 'x')) == errc::limit_exceeded));
-    BOOST_TEST(!refusal_of(ann, std::string(800, 'x')));
+BOOST_AUTO_TEST_CASE(one_node_truncates_the_log_and_those_that_keep_up_merge_no_state) {
+    for (const bool is_one_absent : {false, true}) {
+        trio here(small_log);
+        if (is_one_absent) {
+            here.partition({3});
+        }
+        for (int number = 0; number < 40; ++number) {
+            here.bob.say(std::to_string(number));
+            here.world.run_for(50ms);
+            BOOST_TEST(here.bob.service->status().log.bytes < small_log.log_bytes_max);
+        }
+        BOOST_TEST(here.ann.counted().states_saved > 0U);
+        BOOST_TEST(here.bob.counted().states_saved == 0U);
+        BOOST_TEST(here.bob.counted().states_merged == 0U);
+        BOOST_TEST(here.ann.heard == here.bob.heard);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_missed_truncated_operations_merge_the_state_and_keep_their_own) {
+    trio here(small_log);
+    here.partition({3});
+    here.cat.say("alone");
+    count_aloud(here.ann, 20);
+    for (int number = 0; number < 20; ++number) {
+        here.cat.say("c" + std::to_string(number));
+    }
+    BOOST_TEST(here.cat.counted().states_saved > 0U);
+    here.world.run_for(10s);
+    here.heal();
+    here.await([&] { return here.bob.service->delivered() == here.cat.service->delivered(); });
+    BOOST_TEST(here.cat.heard.starts_with("alone c0 "));
+    BOOST_TEST(here.cat.heard.find("[1] [2] ") != std::string::npos);
+    BOOST_TEST(here.bob.heard.find("[alone] ") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(without_a_checkpoint_the_log_loses_nothing_and_refuses_operations) {
+    trio here(small_log);
+    for (speaker& each : here.speakers) {
+        each.can_save = false;
+    }
+    int said = 0;
+    while (!refusal_of(here.bob, std::to_string(said + 1)) && said < 100) {
+        ++said;
+    }
+    BOOST_TEST((refusal_of(here.bob, "more") == errc::overloaded));
+    BOOST_TEST(here.bob.service->status().failure.ends_with("no ink"));
+    here.restart(here.cat.host);
+    here.settle();
+    BOOST_TEST(here.cat.heard == here.bob.heard);
+
+    // The first member still cannot save, so another one does.
+    here.bob.can_save = true;
+    here.world.run_for(10s);
+    BOOST_TEST(!refusal_of(here.bob, "more"));
+    BOOST_TEST(here.bob.service->status().failure == "");
 }
 
 // --- Stability.
 
-BOOST_AUTO_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotten) {
-    trio here({}, {});
-    here.isolate(here.cat);
-    here.ann.say("tea?");
-    here.run_for(24h);
-    BOOST_TEST(!here.ann.is_all_stable());
-    BOOST_TEST(here.ann.service.status().log.operations == 1U);
-    BOOST_TEST(here.ann.service.status().stability_blocker == 3U);
-
-    here.bob.listed.remove_member(3);
-    here.run_for(1s);
-    BOOST_TEST(here.ann.is_all_stable());
-    BOOST_TEST(here.ann.service.status().log.operations == 0U);
-    BOOST_TEST(here.ann.service.status().stability_blocker == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(a_report_that_arrives_before_its_node_is_listed_is_relayed_again) {
-    causal_lab here;
-    lab_process& ann = here.start(1);
-    lab_process& bob = here.start(2);
-    here.link(ann, bob);
-    here.between(bob, ann).holds_members = true;
-    here.link(bob, here.start(3));
+BOOST_FIXTURE_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotten, trio) {
+    partition({3});
     ann.say("tea?");
-    here.run_for(1s);
+    world.run_for(1min);
     BOOST_TEST(!ann.is_all_stable());
+    BOOST_TEST(ann.service->status().stability_blocker == 3U);
 
-    here.between(bob, ann).holds_members = false;
-    here.run_for(1s);
-    BOOST_TEST(ann.is_all_stable());
+    BOOST_TEST(forget(bob.host, 3).is_ok());
+    await([&] { return ann.is_all_stable(); });
+    BOOST_TEST(ann.service->status().stability_blocker == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(an_operation_is_not_stable_while_a_concurrent_one_is_missing, trio) {
-    // Reports overtake operations: Ann learns that the others have "tea", but lacks the concurrent "coffee".
-    between(bob, ann).holds_bulk = between(cat, ann).holds_bulk = true;
+    partition({2});
     bob.say("coffee");
     ann.say("tea");
-    run_for(5s);
-    BOOST_TEST(ann.service.stable().empty());
+    world.run_for(5s);
+    BOOST_TEST(ann.service->stable().empty());
 
-    between(bob, ann).holds_bulk = false;
-    run_for(1s);
-    BOOST_TEST(ann.is_all_stable());
+    heal();
+    await([&] { return !ann.service->stable().empty(); });
+    BOOST_TEST(ann.heard == "tea coffee ");
     BOOST_TEST(ann.counted().late == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(nothing_is_stable_while_a_former_incarnation_is_linked, trio) {
-    isolate(cat);
-    link(bob, cat);
-    between(cat, bob).is_held = true;
-    cat.say("last words");
-    lab_process& new_cat = start(3);
-    link(ann, new_cat);
-    ann.say("tea?");
-    run_for(5s);
-    BOOST_TEST(new_cat.heard == "tea? ");
-    BOOST_TEST(ann.service.stable().empty());
+    const speaker& new_cat = add_speaker(&add(options(3, addresses(2))));
+    await([&] { return cat.host->admin().is_fenced(); });
     BOOST_TEST((refusal_of(cat, "more") == errc::fenced));
+    ann.say("tea?");
+    world.run_for(5s);
+    BOOST_TEST(new_cat.heard == "tea? ");
+    BOOST_TEST(ann.service->stable().empty());
 
-    between(cat, bob).is_held = false;
-    run_for(1s);
-    isolate(cat);
-    run_for(1s);
-    BOOST_TEST(ann.heard == "tea? last words ");
-    BOOST_TEST(ann.is_all_stable());
-    BOOST_TEST(ann.counted().late == 0U);
+    world.kill(machine(3));
+    await([&] { return ann.is_all_stable(); });
 }
 
 // --- Starting and stopping.
 
-BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publishes, trio) {
-    const std::string long_word(3000, 'x');
-    cat.say(long_word);
-    run_for(1s);
-    isolate(cat);
-    frame_bytes_max = 1024;
-    lab_process& new_cat = start(3);
-    BOOST_TEST((new_cat.say("back") == errc::queued));
-    link(ann, new_cat);
-    BOOST_TEST(new_cat.heard == "[" + long_word + "] back ");
-    BOOST_TEST(new_cat.counted().fetches == 4U);
-    BOOST_TEST(bob.heard == long_word + " back ");
-    BOOST_TEST(bob.counted().late == 0U);
+BOOST_AUTO_TEST_CASE(a_restarted_node_gets_the_state_before_it_publishes) {
+    trio here(small_log);
+    here.cat.say("history");
+    here.await([&] { return log_of(here.bob).entries().empty() && !log_of(here.bob).is_bottom(); });
+    here.restart(here.cat.host);
+    here.await([&] { return here.cat.host.is_running(); });
+    BOOST_TEST((here.cat.say("back") == errc::queued));
+    here.world.run_for(5s);
+    BOOST_TEST(here.cat.heard.find("history") < here.cat.heard.find("back"));
+    BOOST_TEST(here.bob.heard == "history back ");
+    BOOST_TEST(here.bob.counted().late == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stalled_state_transfer_continues_from_another_peer, trio) {
-    ann.say(std::string(3000, 'x'));
-    run_for(1s);
-    isolate(cat);
-    frame_bytes_max = 1024;
-    lab_process& new_cat = start(3);
-    connect(ann, new_cat);
-    between(ann, new_cat).holds_bulk = true;
-    run_for(100ms);
-    between(ann, new_cat).holds_bulk = false;
-    between(new_cat, ann).is_held = true;
-    link(bob, new_cat);
-    BOOST_TEST(new_cat.service.is_loading());
-    run_for(10s);
-    BOOST_TEST(!new_cat.service.is_loading());
-    BOOST_TEST(bob.counted().states_sent == 1U);
+BOOST_AUTO_TEST_CASE(a_newcomer_that_cannot_merge_the_state_says_so_and_tries_again) {
+    trio here(small_log, "/data");
+    here.ann.say("history");
+    here.await([&] { return log_of(here.ann).entries().empty(); });
+    here.partition({3});
+    here.restart(here.ann.host, net::sim::ending::stopped);
+    here.ann.can_merge = false;
+    here.bob.say("news");
+    here.heal();
+    here.world.run_for(15s);
+    BOOST_TEST(here.ann.heard == "");
+    BOOST_TEST(here.ann.service->status().failure.ends_with("merge_state() failed: no room"));
+    BOOST_TEST((refusal_of(here.ann, "hello") == errc::compacted));
+
+    here.ann.can_merge = true;
+    here.world.run_for(10s);
+    BOOST_TEST(here.ann.heard == "[history] news ");
+    BOOST_TEST(!refusal_of(here.ann, "hello"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_newcomer_that_cannot_merge_the_state_says_so_and_tries_again, trio) {
-    ann.say("history");
-    run_for(1s);
-    lab_process& dan = start(4);
-    dan.refuses_states = true;
-    link(ann, dan);
-    ann.say("news");
-    run_for(5s);
-    BOOST_TEST(dan.heard == "");
-    BOOST_TEST(mentions(dan.service.status().failure, "merge_state() failed: no room"));
-    BOOST_TEST((refusal_of(dan, "hello") == errc::compacted));
-
-    dan.refuses_states = false;
-    run_for(10s);
-    BOOST_TEST(dan.heard == "[history] [news] ");
-    BOOST_TEST(!refusal_of(dan, "hello"));
-}
-
-BOOST_AUTO_TEST_CASE(a_state_above_the_limit_of_either_side_is_an_error) {
-    trio here({.state_bytes_max = 100});
-    here.ann.say(std::string(60, 'x'));
-    here.run_for(1s);
-    here.options.state_bytes_max = 50;
-    lab_process& dan = here.start(4);
-    here.link(here.ann, dan);
-    BOOST_TEST(mentions(dan.said, "expected at most 50: raise tuning.causal.state_bytes_max"));
-
-    here.ann.say(std::string(60, 'y'));
-    here.run_for(10s);
-    BOOST_TEST(mentions(dan.said, "expected at most 100: raise"));
-    BOOST_TEST(mentions(here.ann.said, "a peer needs the state"));
-    BOOST_TEST(dan.service.is_loading());
-}
-
-BOOST_FIXTURE_TEST_CASE(a_node_that_reaches_no_peer_opens_alone_and_its_operations_count_as_late, trio) {
+BOOST_FIXTURE_TEST_CASE(the_operations_of_a_node_that_opens_alone_count_as_late, trio) {
     ann.say("tea");
-    run_for(1s);
-    isolate(cat);
-    lab_process& new_cat = start(3);
-    new_cat.say("coffee");
-    run_for(2s);
-    BOOST_TEST(new_cat.service.is_loading());
-    run_for(2s);
-    BOOST_TEST(mentions(new_cat.said, "starts without a peer"));
+    await([&] { return ann.is_all_stable(); });
+    partition({3});
+    cat.host.options.life.starts_leniently = true;
+    restart(cat.host);
+    await([&] { return cat.host.is_running() && !cat.host->is_loading(); });
+    cat.say("coffee");
 
-    link(ann, new_cat);
-    BOOST_TEST(new_cat.heard == "coffee [tea] ");
-    BOOST_TEST(ann.heard == "tea coffee ");
+    heal();
+    await([&] { return ann.heard == "tea coffee " && cat.heard == "coffee tea "; });
     BOOST_TEST(ann.counted().late == 1U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stopping_node_waits_for_a_peer_and_drops_its_queue, trio) {
-    between(ann, bob).is_held = between(ann, cat).is_held = between(bob, ann).is_held = true;
-    between(cat, ann).is_held = true;
-    bob.say("wait!");
+BOOST_FIXTURE_TEST_CASE(a_stopping_node_hands_over_its_operations_and_drops_its_queue, trio) {
+    crdt::version_vector never;
+    never.advance({9, 9}, 1);
     ann.say("bye");
-    ann.say("what?", bob.service.delivered());
-    ann.node_phase = codec::node_phase::stopping;
-    run_for(1ms);
-    const protocol& stopping = ann.service;
-    BOOST_TEST(stopping.delays_stop());
+    ann.say("what?", never);
+    ann.host.on_end = [&] {
+        BOOST_TEST((refusal_of(ann, "more") == errc::stopping));
+    };
+    world.stop(machine(1));
+    await([&] { return !ann.host.is_running(); });
     BOOST_TEST((ann.lost["what?"] == errc::stopping));
-    BOOST_TEST((refusal_of(ann, "more") == errc::stopping));
-
-    between(ann, cat).is_held = between(cat, ann).is_held = false;
-    run_for(100ms);
-    BOOST_TEST(!stopping.delays_stop());
+    BOOST_TEST((bob.heard == "bye " || cat.heard == "bye "));
 }
 
-// --- Other peers.
+BOOST_FIXTURE_TEST_CASE(a_node_that_reloads_delivers_nothing_twice, trio) {
+    auto names = ann.host->open<crdt::or_set<std::string>>("names");
+    names.update([](auto set) { set.add("tea"); });
+    ann.say("before");
+    settle();
+    partition({3});
+    cat.say("away");
+    world.run_for(10s);
+    BOOST_TEST(forget(ann.host, 3).is_ok());
+    names.remove();
+    ann.say("meanwhile");
+    world.run_for(5s);
 
-BOOST_FIXTURE_TEST_CASE(a_peer_that_never_answers_gets_one_report, trio) {
-    lab_process& dan = start(4);
-    connect(ann, dan);
-    between(dan, ann).is_held = true;
-    run_for(1s);
-    ann.say("tea?");
-    run_for(1min);
-    BOOST_TEST(between(ann, dan).frames_sent == 1U);
+    heal();
+    await([&] { return cat.host.has_said("loading again"); });
+    settle();
+    cat.say("after");
+    settle();
+    BOOST_TEST(cat.heard == "before away meanwhile after ");
+    BOOST_TEST(bob.heard == "before meanwhile away after ");
 }
 
-BOOST_FIXTURE_TEST_CASE(frames_that_break_the_protocol_are_refused, trio) {
-    using namespace codec;
-    const auto refuses = [&](const lab_process& from, const frame& sent, std::string_view reason) {
-        const std::string answer = inject(from, ann, sent);
-        BOOST_TEST(mentions(answer, reason), answer);
-    };
-    const identity bobs = to_wire(bob.self);
-    const identity cats = to_wire(cat.self);
-    bob.say("tea?");
-    run_for(1s);
-    for (const frame_kind kind : static_cast<const protocol&>(ann.service).kinds()) {
-        refuses(bob, frame::of(kind, lane::control, key_bytes_of("no FlatBuffer")), to_string(kind));
-    }
-    refuses(bob, encode(causal_report{.about = bobs}), "all operations of the previous one");
-    refuses(bob, encode(causal_operations{{{cats}}}), "only its own operations");
-    refuses(bob, encode(causal_operations{{{bobs, {{bobs, ~0ULL}}}}}), "numbers up to 2^62");
-    refuses(bob, encode(causal_operations{.is_reply = true}), "only after a causal_fetch");
-    refuses(bob, encode(causal_state{}), "only after a causal_fetch");
-    refuses(bob, encode(causal_fetch{.state_offset = 1'000'000}), "accepted");
-    refuses(bob, encode(causal_fetch{}), "one causal_fetch at a time");
-    BOOST_TEST(ann.heard == "tea? ");
-
-    lab_process& dan = start(4);
-    connect(ann, dan);
-    between(ann, dan).is_held = between(dan, ann).is_held = between(ann, bob).is_held = true;
-    const identity dans = to_wire(dan.self);
-    refuses(dan, encode(causal_fetch{}), "a causal_report first");
-    refuses(dan, encode(causal_report{.about = cats}), "a first report about 4/");
-    refuses(dan, encode(causal_report{.about = dans, .delivered = {{dans, 1}}}), "accepted");
-    run_for(100ms);
-    refuses(dan, encode(causal_state{{{dans, 1}}, 10, 0, {std::byte{1}}}), "accepted");
-    run_for(1ms);
-    refuses(dan, encode(causal_state{{}, 10, 5, {std::byte{1}}}), "expected the part at 1 of 10");
-    BOOST_CHECK_THROW((void)encode(causal_state{{}, 10, ~0ULL, {std::byte{1}}}), std::system_error);
+BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_reaches_the_others_as_a_state, trio) {
+    // The operation arrives without its batch, as in a transfer from a node that then dies. A reload drops it.
+    object_store& objects = detail::node_access::objects(*cat.host);
+    const std::vector<std::byte> delta = crdt::encode(causal_log({{9, 9}, 1}, {{}, "rare"}));
+    objects.join(objects.types().at<causal_log>().id(), "log", delta);
+    await([&] { return !cat.heard.empty(); });
+    objects.drop_all();
+    cat.say("next");
+    world.run_for(1s);
+    BOOST_TEST(ann.heard == "[rare] next ");
 }
 
-BOOST_AUTO_TEST_CASE(traffic_does_not_grow_with_restarts_and_a_late_operation_loses_nothing) {
-    trio here;
-    here.cat.say("first");
-    here.run_for(1s);
-    here.isolate(here.cat);
-    here.cat.say("late");
-    const auto bytes_after = [&](int restarts) {
-        for (; restarts > 0; --restarts) {
-            lab_process& next = here.start(3);
-            here.link(next, here.ann);
-            next.say("back" + std::to_string(next.self.incarnation));
-            here.run_for(1s);
-            here.isolate(next);
+BOOST_AUTO_TEST_CASE(operations_do_not_grow_with_restarts_and_keep_their_whole_past) {
+    for (const causal::causal_options& delivery : {causal::causal_options{}, small_log}) {
+        trio here(delivery);
+        for (std::size_t restarts = 1; restarts <= 5; ++restarts) {
+            here.cat.say("back" + std::to_string(restarts));
+            here.world.run_for(2500ms);
+            here.restart(here.cat.host);
+            here.settle();
         }
-        here.run_for(1s);
-        here.between(here.ann, here.bob).is_held = true;
+        const crdt::version_vector past = here.ann.service->delivered();
         here.ann.say("tea");
-        here.run_for(1s);
-        here.between(here.ann, here.bob).is_held = false;
-        std::size_t bytes = 0;
-        for (const codec::frame& each : here.between(here.ann, here.bob).frames) {
-            bytes += each.bytes().size();
-        }
-        return bytes;
-    };
-    here.ann.say("hello");
-    const std::size_t early = bytes_after(4);
-    BOOST_TEST((early > 0 && bytes_after(10) == early));
+        BOOST_TEST(log_of(here.ann).entries().begin()->second.dependencies.size() == 1U);
+        here.settle();
+        BOOST_TEST(past.size() == 5U);
+        BOOST_TEST((here.bob.last_past == past));
+        BOOST_TEST((here.cat.last_past == past));
+    }
+}
 
-    // The summary in the waiting push no longer matches when it arrives.
-    here.between(here.ann, here.bob).is_held = true;
-    here.link(here.cat, here.bob);
-    BOOST_TEST(here.bob.heard.ends_with("late "));
-    here.between(here.ann, here.bob).is_held = false;
-    here.run_for(2s);
-    BOOST_TEST(here.bob.heard.ends_with("late tea "));
-    BOOST_TEST((here.bob.service.delivered() == here.ann.service.delivered()));
+BOOST_FIXTURE_TEST_CASE(a_member_without_causal_delivery_makes_publishing_fail, causal_lab) {
+    const speaker& ann = add_speaker();
+    ann.host.options.admits_restrictive_nodes = true;
+    add();
+    settle();
+    BOOST_TEST((refusal_of(ann, "tea?") == errc::unsupported_type));
+    BOOST_CHECK_THROW(at(2)->open_causal(std::shared_ptr<causal::handler>()), std::system_error);
+}
+
+// --- Tokens, levels, disks and backups.
+
+BOOST_FIXTURE_TEST_CASE(tokens_and_levels_cover_operations, trio) {
+    ann.say("tea?");
+    const pending<std::string> polled = spawn(cat.host, heard_at_token(&cat, ann.host->token()));
+    BOOST_TEST(await(2, heard_after(&bob, bob.host->reach(ann.host->token(), 1s))) == "tea? ");
+    BOOST_TEST(await(polled) == "tea? ");
+
+    bob.say("yes");
+    BOOST_TEST(await(2, bob.host->write_barrier(consistency_level::all, 1s)).is_ok());
+    BOOST_TEST(cat.heard == "tea? yes ");
+}
+
+BOOST_AUTO_TEST_CASE(a_whole_cluster_restarts_from_its_disks) {
+    trio here(small_log, "/data");
+    here.bob.say("old");
+    here.await([&] { return log_of(here.cat).entries().empty() && !log_of(here.cat).is_bottom(); });
+    here.partition({3});
+    here.cat.say("durable");
+    BOOST_TEST(here.await(3, here.cat.host->until_durable()).is_ok());
+    for (const test_node& each : here.nodes()) {
+        here.restart_at_once(each, net::sim::ending::lost_power);
+    }
+    here.heal();
+    here.settle();
+    for (const speaker& each : here.speakers) {
+        BOOST_TEST(each.heard.find("old") < each.heard.find("durable"));
+        BOOST_TEST(each.heard.find("durable") != std::string::npos);
+    }
+    BOOST_TEST(here.cat.heard == "[old] durable ");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_backup_brings_operations_to_an_empty_cluster, causal_lab) {
+    const speaker& ann = add_speaker();
+    settle();
+    count_aloud(ann, 2);
+    await(1, write_backup(*ann.host, "/backup"));
+    restart(ann.host);
+    settle();
+    BOOST_TEST(ann.heard == "");
+    await(1, restore_backup(*ann.host, "/backup"));
+    BOOST_TEST(ann.heard == "1 2 ");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

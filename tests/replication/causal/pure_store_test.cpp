@@ -26,36 +26,47 @@ using shop = causal::pure_store<names, crdt::pure_counter>;
 using stock = crdt::set_operations<std::string>;
 using till = crdt::counter_operations;
 
-/// Two linked members, and a store for a later process.
+/// Two members, and the stores of their present processes.
 struct two_shops {
-    two_shops() { here.link(ann, bob); }
+    two_shops() {
+        const causal::pure_callbacks callbacks{
+            [this](std::string_view key) { events += "changed " + std::string(key) + ", "; },
+            [this](std::string_view key, const std::system_error&) {
+                events += "dropped " + std::string(key) + ", ";
+            }};
+        ann.on_start = [this, callbacks](node& self) {
+            anns = &self.open_causal<shop>(callbacks);
+        };
+        bob.on_start = [this](node& self) {
+            bobs = &self.open_causal<shop>();
+        };
+        for (test_node& each : here.nodes()) {
+            each.options.tuning.causal.log_bytes_max = 16'000;
+        }
+        here.settle();
+    }
 
     std::string events;
-    shop anns{{},
-              {[this](std::string_view key) { events += "changed " + std::string(key) + ", "; },
-               [this](std::string_view key, const std::system_error&) {
-                   events += "dropped " + std::string(key) + ", ";
-               }}};
-    shop bobs;
-    shop later;
-    causal_lab here{{1, 2}};
-    lab_process& ann = here.start(1, &anns.service());
-    lab_process& bob = here.start(2, &bobs.service());
+    shop* anns = nullptr;
+    shop* bobs = nullptr;
+    causal_lab here;
+    test_node& ann = here.add_mesh(2).front();
+    test_node& bob = here[2];
 };
 
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the_timestamps, two_shops) {
-    auto mine = anns.open<names>("shelf");
-    auto theirs = bobs.open<names>("shelf");
+    auto mine = anns->open<names>("shelf");
+    auto theirs = bobs->open<names>("shelf");
     (void)mine.publish(stock::add{"tea"});
     (void)mine.publish(stock::add{"milk"});
-    here.run_for(1s);
+    here.world.run_for(3s);
     (void)theirs.publish(stock::clear{});
     (void)mine.publish(stock::add{"tea"});
     BOOST_TEST(mine.log().operations().rbegin()->second.timestamp.has_value());
 
-    here.run_for(1s);
+    here.world.run_for(3s);
     BOOST_TEST((theirs.value() == std::set<std::string>{"tea"}));
     BOOST_TEST((mine.log() == theirs.log()));
     BOOST_TEST(!mine.log().operations().begin()->second.timestamp.has_value());
@@ -63,20 +74,22 @@ BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the
 
 BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_folded_counters_with_the_state, two_shops) {
     for (int round = 0; round < 3; ++round) {
-        (void)anns.open<crdt::pure_counter>("sales").publish(till::increment{2});
-        (void)anns.open<names>("sales").publish(stock::add{"tea"});
-        (void)bobs.open<crdt::pure_counter>("sales").publish(till::decrement{1});
+        (void)anns->open<crdt::pure_counter>("sales").publish(till::increment{2});
+        (void)anns->open<names>("sales").publish(stock::add{"tea"});
+        (void)bobs->open<crdt::pure_counter>("sales").publish(till::decrement{1});
     }
-    here.run_for(1s);
-    BOOST_TEST(anns.open<crdt::pure_counter>("sales").log().operations().empty());
+    here.world.run_for(3s);
+    BOOST_TEST(anns->open<crdt::pure_counter>("sales").log().operations().empty());
 
-    here.isolate(bob);
-    auto sales = later.open<crdt::pure_counter>("sales");
+    here.restart(bob);
+    here.await([&] { return bob.is_running(); });
+    auto sales = bobs->open<crdt::pure_counter>("sales");
     BOOST_TEST((sales.publish(till::increment{10}).error == errc::queued));
-    here.link(ann, here.start(2, &later.service()));
+    here.world.run_for(3s);
+    BOOST_TEST(bobs->service().status().counters.states_merged > 0U);
     BOOST_TEST(sales.value() == 13);
-    BOOST_TEST(anns.open<crdt::pure_counter>("sales").value() == 13);
-    BOOST_TEST(later.open<names>("sales").value().contains("tea"));
+    BOOST_TEST(anns->open<crdt::pure_counter>("sales").value() == 13);
+    BOOST_TEST(bobs->open<names>("sales").value().contains("tea"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, two_shops) {
@@ -85,38 +98,39 @@ BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, 
     order.add<crdt::pure_counter>("sales", till::increment{-1});
     order.add<crdt::pure_counter>("sales", till::increment{5});
     std::vector<shop::batch::refusal> refused;
-    BOOST_TEST((bobs.publish(order, refused).is_ok()));
+    BOOST_TEST((bobs->publish(order, refused).is_ok()));
     BOOST_TEST(order.empty());
     BOOST_TEST_REQUIRE(refused.size() == 1U);
     BOOST_TEST((refused[0].code == crdt::errc::negative_amount));
 
-    here.run_for(1s);
+    here.world.run_for(3s);
     BOOST_TEST(events == "changed shelf, changed sales, ");
-    BOOST_TEST(anns.open<crdt::pure_counter>("sales").value() == 5);
+    BOOST_TEST(anns->open<crdt::pure_counter>("sales").value() == 5);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_queued_operation_is_checked_when_its_turn_comes, two_shops) {
-    auto sales = anns.open<crdt::pure_counter>("sales");
-    (void)bobs.open<names>("shelf").publish(stock::add{"tea"});
-    (void)sales.publish(till::increment{1}, bobs.service().delivered());
+    auto sales = anns->open<crdt::pure_counter>("sales");
+    (void)bobs->open<names>("shelf").publish(stock::add{"tea"});
+    (void)sales.publish(till::increment{1}, bobs->service().delivered());
     (void)sales.publish(till::increment{std::numeric_limits<std::int64_t>::max()});
-    here.run_for(1s);
+    here.world.run_for(3s);
     BOOST_TEST(events == "changed sales, changed shelf, dropped sales, ");
 }
 
 BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_shops) {
-    here.isolate(bob);
-    lab_process& talker = here.start(2);
-    (void)anns.open<names>("shelf").publish(stock::add{"tea"});
-    here.link(ann, talker);
+    const speaker& talker = here.add_speaker(&bob);
+    here.restart(bob);
+    here.settle();
     talker.say("no operation");
-    here.run_for(1s);
-    BOOST_TEST(ann.said.find("the position of a type") != std::string::npos);
+    here.settle();
+    BOOST_TEST(ann.has_said("the position of a type"));
 
-    here.isolate(ann);
-    lab_process& new_ann = here.start(1, &later.service());
-    here.link(talker, new_ann);
-    BOOST_TEST(later.service().status().failure.find("merge_state() failed") != std::string::npos);
+    for (int count = 0; count < 100; ++count) {
+        talker.say("no state");
+    }
+    here.restart(ann);
+    here.settle();
+    BOOST_TEST(anns->service().status().failure.find("merge_state() failed") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(a_later_release_may_append_a_type) {
@@ -143,12 +157,10 @@ BOOST_AUTO_TEST_CASE(a_later_release_may_append_a_type) {
 }
 
 BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops) {
-    here.isolate(bob);
-    (void)anns.open<names>("shelf").publish(stock::add{"tea"});
-    here.run_for(1s);
-    telemetry::metric_writer out;
-    static_cast<const service&>(anns.service()).write_metrics(out);
-    const std::string text = telemetry::to_string(out.finish());
+    here.partition({2});
+    (void)anns->open<names>("shelf").publish(stock::add{"tea"});
+    here.world.run_for(3s);
+    const std::string text = telemetry::to_string(ann->admin().metrics().collect());
     for (const char* const line : {"phoenix_causal_operations_total{event=\"published\"} 1\n",
                                    "phoenix_causal_buffered_operations{buffer=\"log\"} 1\n",
                                    "phoenix_causal_stability_blocker_id 2\n"}) {

@@ -453,25 +453,27 @@ BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_w
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_operations) {
-    counting_handler staying;
-    counting_handler leaving;
-    causal::causal_service at_staying(staying);
-    causal::causal_service at_leaving(leaving, {.window_bytes = 4096});
+    const auto staying = std::make_shared<counting_handler>();
+    causal::causal_service* at_leaving = nullptr;
     lab here;
     here.bootstrap({memory});
-    here[1].start_with(at_staying);
-    here[2].start_with(at_leaving);
+    here[1].on_start = [&](node& self) {
+        self.open_causal(staying);
+    };
+    here[2].on_start = [&](node& self) {
+        at_leaving = &self.open_causal(std::make_shared<counting_handler>());
+    };
     here.restart(here[1]);
     here.restart(here[2]);
     here.world.run_for(15s);
 
     const std::vector<std::byte> payload(4000);
     for (int count = 0; count < 200; ++count) {
-        BOOST_TEST_REQUIRE((at_leaving.publish(payload).is_ok()));
+        BOOST_TEST_REQUIRE((at_leaving->publish(payload).is_ok()));
     }
     BOOST_TEST(here.await(here[2], list_of(here[2]).leave()).is_ok());
-    BOOST_TEST(staying.delivered == 200);
-    BOOST_CHECK_THROW((void)at_leaving.publish(payload), std::system_error);
+    BOOST_TEST(staying->delivered == 200);
+    BOOST_CHECK_THROW((void)at_leaving->publish(payload), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {

@@ -17,11 +17,7 @@
 #include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
-#include <phoenix/replication/options.hpp>
-#include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/telemetry.hpp>
 
 #include <algorithm>
 #include <array>
@@ -40,6 +36,10 @@
 #include <utility>
 #include <vector>
 
+namespace phoenix::replication {
+class node;
+}
+
 namespace phoenix::replication::causal {
 
 // --- Status.
@@ -50,20 +50,13 @@ struct causal_counters {
     std::uint64_t published = 0;
     /// Delivered operations of all nodes.
     std::uint64_t delivered = 0;
-    /// Received operations that this node had already.
-    std::uint64_t duplicate = 0;
-    /// Received operations that were discarded because the pending queue was full.
-    std::uint64_t overflowed = 0;
     /// Queued operations of this node that were given up.
     std::uint64_t dropped = 0;
-    /// Operations that left the full log before they were stable.
-    std::uint64_t evicted = 0;
     /// Delivered operations that are concurrent with one that was announced as stable.
     std::uint64_t late = 0;
-    std::uint64_t fetches = 0;
-    std::uint64_t states_sent = 0;
+    /// Checkpoints that this node has written, has merged, and has failed to save or merge.
+    std::uint64_t states_saved = 0;
     std::uint64_t states_merged = 0;
-    /// States that this node needed, and could not get or merge.
     std::uint64_t states_failed = 0;
     /// Exceptions from handler::deliver(), stabilize() and dropped().
     std::uint64_t handler_failures = 0;
@@ -77,16 +70,17 @@ struct buffer_usage {
 /// The condition of causal delivery on one node.
 ///
 ///   const causal::causal_status now = ordered.status();
-///   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
+///   if (now.stability_blocker != 0) { ... }         // no operation becomes stable without this node
 struct causal_status {
-    bool is_loading = true;
     /// A member that keeps operations from becoming stable; 0 if there is none.
     node_id stability_blocker = 0;
-    /// The reason why this node cannot get a state that it needs; otherwise empty.
+    /// The reason why this node cannot merge or save a checkpoint; otherwise empty.
     std::string failure;
-    /// The buffers that causal_options describes.
+    /// Operations of this node that are not published yet.
     buffer_usage queue;
+    /// The part of `log` that waits for dependencies. It waits for ever if these have died with their only holders.
     buffer_usage pending;
+    /// The operations that no checkpoint has replaced.
     buffer_usage log;
     causal_counters counters;
 };
@@ -130,11 +124,11 @@ public:
     /// be delivered from now on. docs/guides/causal.md lists the exceptions. The vector only grows.
     virtual void stabilize(const crdt::version_vector& /*stable*/) {}
 
-    /// Returns the effects of all operations so far, for a peer that lacks operations that are no longer in the log.
-    /// An exception is reported to that peer.
+    /// Returns the effects of all operations so far, for a checkpoint that replaces them in the log. After an exception,
+    /// the log keeps them.
     [[nodiscard]] virtual std::vector<std::byte> save_state() const = 0;
 
-    /// Merges the result of a peer's save_state(), which contains the effects of the operations in `covered`. These
+    /// Merges a result of any process's save_state(), which contains the effects of the operations in `covered`. These
     /// operations are not delivered afterwards. This node may already have delivered some of them. It may also have
     /// delivered other operations, whose effects must be kept. If the state cannot be merged, throw and change nothing:
     /// the node then reports the error, and tries again later.
@@ -145,11 +139,9 @@ public:
 };
 
 /// The causal broadcast of one node. Use it only on the loop's thread.
-class causal_service final : public builtin_protocol {
+class causal_service {
 public:
-    /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
-    explicit causal_service(handler& receiver, const causal_options& options = {});
-    ~causal_service() override;
+    virtual ~causal_service() = default;
 
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
     ///
@@ -157,72 +149,22 @@ public:
     /// handler. Operations are delivered in the order of the calls, except that later ones can overtake an operation
     /// that waits for `after`.
     ///
-    /// Throws errc::overloaded if the queue is full, and errc::limit_exceeded if the operation does not fit into a frame
-    /// that all members accept.
-    /// Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::fenced
-    /// and errc::stopping; the latter also while the node leaves its cluster. Propagates the exceptions of
-    /// handler::prepare(). After an exception, nothing was published.
+    /// Throws errc::overloaded if the queue or the log is full, and errc::limit_exceeded for more than 1 MiB. Throws
+    /// errc::compacted while this node cannot merge a checkpoint (causal_status::failure). Also throws the errors of an
+    /// ordinary write, and those of handler::prepare(). After an exception, nothing was published.
     ///
     /// The result is `ok` if this node has delivered the operation; other nodes get it asynchronously. It is `unknown`
     /// with errc::queued if the operation will be passed to either handler::deliver() or handler::dropped() later.
-    result<> publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
+    virtual result<> publish(std::vector<std::byte> payload, const crdt::version_vector& after = {}) = 0;
 
     /// The operations that this node has delivered, or whose effects it has merged.
-    [[nodiscard]] const crdt::version_vector& delivered() const noexcept;
+    [[nodiscard]] virtual const crdt::version_vector& delivered() const noexcept = 0;
 
     /// The operations that are causally stable (handler::stabilize).
-    [[nodiscard]] const crdt::version_vector& stable() const noexcept;
+    [[nodiscard]] virtual const crdt::version_vector& stable() const noexcept = 0;
 
-    /// True until this node has the operations of its peers.
-    [[nodiscard]] bool is_loading() const noexcept { return !has_loaded_; }
-
-    [[nodiscard]] causal_status status() const;
-
-    /// Does the work of attach(), for tests that drive the protocol without a node.
-    void observe(const crdt::replica_id& self, const membership& others);
-
-private:
-    struct parts;
-
-    [[nodiscard]] std::string_view name() const noexcept override { return "causal"; }
-
-    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-
-    void attach(const node_context& node) override { observe(node.self, node.internals.members); }
-
-    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
-    void link_down(net::monotonic_time now, link_id link) noexcept override;
-    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
-    void tick(net::monotonic_time now, protocol_output& out) override;
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
-    [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
-    [[nodiscard]] bool delays_stop() const noexcept override;
-    void set_leaving(leaving_step step) override;
-    [[nodiscard]] std::string leaving_obstacle() const override;
-    void write_metrics(telemetry::metric_writer& out) const override;
-
-    /// Copies the node's identity, phase and members, so that publish() never needs the node.
-    void observe_node();
-    void advance_loading(net::monotonic_time now, protocol_output& out);
-    /// Delivers the queued operations that are ready, and drops those that cannot wait any longer.
-    void advance_queue(net::monotonic_time now);
-    void schedule_tick();
-    void expect_writable() const;
-    void expect_fits(std::size_t payload_bytes) const;
-    void deliver_own(std::vector<std::byte>& payload);
-
-    const std::unique_ptr<parts> parts_;
-    /// Both are null before attach().
-    const crdt::replica_id* node_self_ = nullptr;
-    const membership* others_ = nullptr;
-    /// The largest frame that all members accept.
-    std::size_t frame_bytes_max_;
-    bool has_loaded_ = false;
-    bool is_fenced_ = false;
-    bool is_stopping_ = false;
-    bool is_leaving_ = false;
-    /// True during each call that can reach the handler.
-    bool is_busy_ = false;
+    /// Takes time in proportion to the operations in the log.
+    [[nodiscard]] virtual causal_status status() const = 0;
 };
 
 // --- Pure operation-based types.
@@ -429,8 +371,8 @@ public:
     public:
         /// See causal_service::publish(). Also propagates the exceptions of the policy's check().
         result<> publish(const typename Type::operation& what, const crdt::version_vector& after = {}) {
-            return store_->service_.publish(pure_objects<Types...>::template payload_of<Type>(key_, what),
-                                            after);
+            return store_->service_->publish(pure_objects<Types...>::template payload_of<Type>(key_, what),
+                                             after);
         }
 
         [[nodiscard]] auto value() const { return log().value(); }
@@ -447,12 +389,11 @@ public:
         std::string key_;
     };
 
-    /// Programs use node::open_causal(). Throws errc::invalid_options.
-    explicit pure_store(const causal_options& options = {}, pure_callbacks callbacks = {})
-        : objects_(std::move(callbacks)), service_(objects_, options) {}
+    /// Only for node::open_causal().
+    explicit pure_store(pure_callbacks callbacks = {}) : objects_(std::move(callbacks)) {}
 
     /// The service, for its status and its vectors. Publish only through the store.
-    [[nodiscard]] causal_service& service() noexcept { return service_; }
+    [[nodiscard]] causal_service& service() noexcept { return *service_; }
 
     /// Objects of different types may have the same key.
     template <class Type>
@@ -475,8 +416,10 @@ public:
     }
 
 private:
+    friend class replication::node;
+
     pure_objects<Types...> objects_;
-    causal_service service_;
+    causal_service* service_ = nullptr;
 };
 
 } // namespace phoenix::replication::causal

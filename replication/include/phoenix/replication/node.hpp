@@ -202,8 +202,8 @@ public:
     /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
     template <class Store, class... Callbacks>
     [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
-        const auto store = std::make_shared<Store>(admin_.options().tuning.causal, std::move(callbacks)...);
-        admin_.add_service(std::shared_ptr<service>(store, &store->service()));
+        const auto store = std::make_shared<Store>(std::move(callbacks)...);
+        store->service_ = &open_causal(std::shared_ptr<causal::handler>(store, &store->objects_));
         return *store;
     }
 

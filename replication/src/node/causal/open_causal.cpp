@@ -2,15 +2,20 @@
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/node.hpp>
 
+#include "node/node_impl.hpp"
 #include "node/service_host.hpp"
+#include "services/causal/causal_service_impl.hpp"
 
 #include <memory>
 
 namespace phoenix::replication {
 
 causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>& handler) {
-    services_->keep(handler);
-    const auto added = std::make_shared<causal::causal_service>(*handler, services_->options().tuning.causal);
+    const node_options& options = services_->options();
+    options.tuning.causal.validate();
+    impl_->add_types(options, [](type_registry& types) { types.add<causal::detail::causal_log>(); });
+    const auto added = std::make_shared<causal::detail::causal_service_impl>(impl_->loop(), impl_->data(),
+                                                                             handler, options.tuning);
     admin_.add_service(added);
     return *added;
 }

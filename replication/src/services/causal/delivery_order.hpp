@@ -1,66 +1,50 @@
-// Passes operations to the handler in causal order, and holds back those that arrive before their dependencies.
+// The operations that a process has delivered, and the rule that picks the next one from the log.
+//
+// An operation's past has an entry for each incarnation that has ever published. So that operations do not grow with
+// restarts, the log leaves out the entries that follow from others: a past that contains an origin's first operation
+// also contains that operation's dependencies on earlier incarnations of its node, the origin's predecessors.
 #pragma once
 
-#include "services/causal/delivery_log.hpp"
-#include "services/causal/shared_state.hpp"
+#include <phoenix/replication/causal.hpp>
 
-#include <cstddef>
-#include <map>
-#include <span>
+#include "services/causal/causal_log.hpp"
+
+#include <optional>
+#include <string>
+#include <utility>
 
 namespace phoenix::replication::causal::detail {
 
 class delivery_order {
 public:
-    explicit delivery_order(shared_state& shared) noexcept
-        : shared_(shared), log_(shared.options.log_bytes_max) {}
-
-    /// Delivers an operation of this node.
-    void publish(std::vector<std::byte> payload);
-
-    /// Delivers a received operation, keeps it until its dependencies arrive, or discards it.
-    void receive(link_id from, operation received);
-
-    /// Merges a peer's state. Propagates the handler's exceptions, after which nothing has changed.
-    void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered);
-
-    /// Discards the pending operations from a link. They could otherwise wait for ever, since their dependencies may
-    /// have been lost with the peer. A discarded operation is fetched again if any node has delivered it.
-    void link_down(link_id link) noexcept;
-
-    /// Adds stable operations. If there are new ones, trims the log and tells the handler.
-    void stabilize(const crdt::version_vector& stable);
-
     [[nodiscard]] const crdt::version_vector& delivered() const noexcept { return delivered_; }
 
-    [[nodiscard]] const crdt::version_vector& stable() const noexcept { return stable_; }
+    /// Returns the log_entry::dependencies for the next operation of this process.
+    [[nodiscard]] crdt::version_vector dependencies_for(const crdt::replica_id& self) const;
 
-    [[nodiscard]] const delivery_log& log() const noexcept { return log_; }
+    /// Returns an element of causal_log::entries() that is new, and whose past is delivered; null if there is none.
+    /// Examines one operation of each origin.
+    [[nodiscard]] const std::pair<const crdt::dot, log_entry>* find_ready(const causal_log& log) const;
 
-    [[nodiscard]] buffer_usage pending() const noexcept { return {pending_.size(), pending_bytes_}; }
+    /// Counts an operation from find_ready() as delivered, and returns it with its whole past.
+    [[nodiscard]] operation take(const crdt::dot& id, const log_entry& entry);
 
-    /// Asserts the invariants.
-    void check() const noexcept;
+    /// Counts the operations of a checkpoint as delivered.
+    void merge(const checkpoint& saved);
+
+    [[nodiscard]] checkpoint make_checkpoint(std::string state) const {
+        return {delivered_, predecessors_, std::move(state)};
+    }
 
 private:
-    struct pending_operation {
-        operation waiting;
-        link_id from;
-    };
+    void add_predecessors(const crdt::replica_id& origin, const crdt::version_vector& dependencies);
 
-    [[nodiscard]] bool is_ready(const operation& candidate) const noexcept;
-    void deliver(operation ready);
-    void deliver_pending();
-
-    shared_state& shared_;
-    /// If this vector contains an operation, it also contains that operation's dependencies.
+    /// If this vector contains an operation, it also contains that operation's past.
     crdt::version_vector delivered_;
-    /// A subset of `delivered_`.
-    crdt::version_vector stable_;
-    delivery_log log_;
-    std::map<crdt::dot, pending_operation> pending_;
-    /// At most causal_options::pending_bytes_max.
-    std::size_t pending_bytes_ = 0;
+    /// For the origins in `delivered_` that have any.
+    predecessor_map predecessors_;
+    /// The join of `predecessors_`.
+    crdt::version_vector implied_;
 };
 
 } // namespace phoenix::replication::causal::detail

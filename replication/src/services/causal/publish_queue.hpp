@@ -2,7 +2,8 @@
 // them.
 #pragma once
 
-#include "services/causal/shared_state.hpp"
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/causal.hpp>
 
 #include <cstddef>
 #include <functional>
@@ -14,30 +15,32 @@ namespace phoenix::replication::causal::detail {
 struct queued_operation {
     std::vector<std::byte> payload;
     crdt::version_vector after;
-    /// Set by the first publish_queue::take() after the operation was queued.
-    net::monotonic_time deadline = net::no_deadline;
+    net::monotonic_time deadline;
 };
 
 class publish_queue {
 public:
-    explicit publish_queue(shared_state& shared) noexcept : shared_(shared) {}
+    explicit publish_queue(std::size_t bytes_max) noexcept : bytes_max_(bytes_max) {}
 
-    /// Throws errc::limit_exceeded if the queue is full.
-    void push(std::vector<std::byte> payload, const crdt::version_vector& after);
+    /// Throws errc::overloaded if the queue is full. Precondition: no queued operation has a later deadline.
+    void push(queued_operation added);
 
     /// True if `delivered` contains all dependencies of some operation.
     [[nodiscard]] bool has_ready(const crdt::version_vector& delivered) const noexcept;
 
-    /// Removes and returns the operations that are past their deadline, or for which is_due() is true, in order.
+    /// Removes and returns the operations for which is_due() is true, in order.
     [[nodiscard]] std::list<queued_operation>
-    take(net::monotonic_time now, const std::function<bool(const queued_operation&)>& is_due);
+    take(const std::function<bool(const queued_operation&)>& is_due);
+
+    [[nodiscard]] net::monotonic_time next_deadline() const noexcept {
+        return operations_.empty() ? net::no_deadline : operations_.front().deadline;
+    }
 
     [[nodiscard]] buffer_usage usage() const noexcept { return {operations_.size(), bytes_}; }
 
 private:
-    shared_state& shared_;
+    const std::size_t bytes_max_;
     std::list<queued_operation> operations_;
-    /// At most causal_options::queue_bytes_max.
     std::size_t bytes_ = 0;
 };
 

@@ -1,5 +1,4 @@
-// The parts of protocol.hpp that only the protocols and services of Phoenix itself use. The header is installed because
-// causal::causal_service is such a protocol.
+// The parts of protocol.hpp that only the protocols and services of Phoenix itself use.
 #pragma once
 
 #include <phoenix/replication/protocol.hpp>

@@ -1,0 +1,437 @@
+#include "services/causal/causal_service_impl.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/telemetry.hpp>
+
+#include "base/options_check.hpp"
+#include "transport/protocol_host.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::causal {
+
+void causal_options::validate() const {
+    constexpr options_check expect("node_options", "tuning.causal.");
+    expect(queue_bytes_max > 0, "queue_bytes_max", "at least 1");
+    expect(log_bytes_max > 0 && log_bytes_max <= 256UL * 1024 * 1024, "log_bytes_max", "from 1 to 256 MiB");
+    expect(queue_timeout > net::nanoseconds(0), "queue_timeout", "positive");
+}
+
+namespace detail {
+
+namespace {
+
+constexpr std::string_view log_key = "log";
+constexpr std::size_t payload_bytes_max = 1024UL * 1024;
+/// Time after which a checkpoint that could not be saved or merged is tried again.
+constexpr net::nanoseconds checkpoint_retry = std::chrono::seconds(10);
+/// Time after which queued operations check whether the node has loaded.
+constexpr net::nanoseconds loading_poll = std::chrono::milliseconds(10);
+
+void expect_size(const char* what, std::size_t bytes, std::uint64_t bytes_max) {
+    if (bytes > bytes_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("expected {} of at most {} bytes, found {}", what, bytes_max, bytes));
+    }
+}
+
+/// Sets a flag until the result is destroyed.
+[[nodiscard]] auto raise_flag(bool& flag) {
+    PHOENIX_ASSERT(!flag, "the functions of a handler are called one at a time");
+    flag = true;
+    return scope_exit([&flag] { flag = false; });
+}
+
+} // namespace
+
+causal_service_impl::causal_service_impl(net::loop& owner, replication::detail::shard& data,
+                                         std::shared_ptr<handler> receiver, const node_tuning& tuning)
+    : loop_(owner), shard_(data), objects_(data.objects()), log_type_(objects_.types().at<causal_log>()),
+      handler_(std::move(receiver)), options_(tuning.causal), barrier_interval_(tuning.gc.interval),
+      queue_(options_.queue_bytes_max), next_work_(owner, work_) {
+    PHOENIX_ASSERT(handler_ != nullptr, "a handler is not null");
+}
+
+net::task<> causal_service_impl::run() {
+    objects_.add_observer(*this);
+    const scope_exit unobserve([this] { objects_.remove_observer(*this); });
+    try {
+        co_await net::when_all(keep_delivering(), keep_stabilizing());
+    } catch (const std::exception&) {
+        is_stopping_ = true;
+        const auto busy = raise_flag(is_busy_);
+        advance_queue();
+        throw;
+    }
+}
+
+const causal_log& causal_service_impl::log() const {
+    return objects_.read<causal_log>(log_key);
+}
+
+void causal_service_impl::write(const causal_log& delta) {
+    objects_.change<causal_log>(log_key,
+                                [&](causal_log& state, const crdt::replica_id&) -> const causal_log& {
+                                    state.join(delta);
+                                    return delta;
+                                });
+}
+
+// --- Delivering.
+
+void causal_service_impl::changed_remotely(const stored_object& object) noexcept {
+    // An observer must not change the store, so it cannot call the handler. But delivery has to precede all other
+    // tasks: one of them might reach a token or pass a read barrier, and then miss the operation in the handler.
+    if (&object.type() == &log_type_ && !is_busy_) {
+        work_.set_urgently();
+    }
+}
+
+net::task<> causal_service_impl::keep_delivering() {
+    for (;;) {
+        work();
+        work_.reset();
+        co_await work_.wait();
+    }
+}
+
+void causal_service_impl::work() {
+    const auto busy = raise_flag(is_busy_);
+    catch_up();
+    advance_queue();
+    schedule();
+}
+
+void causal_service_impl::catch_up() {
+    merge_checkpoints();
+    while (const auto* const ready = order_.find_ready(log())) {
+        backlog_ += ready->second.bytes();
+        deliver(order_.take(ready->first, ready->second));
+    }
+    if (stable_ != delivered()) {
+        has_unstable_.set();
+    }
+    truncate();
+}
+
+void causal_service_impl::merge_checkpoints() {
+    if (log().covered().leq(delivered())) {
+        merging_ = {};
+    } else if (loop_.now() >= merging_.retry_at) {
+        try {
+            for (const checkpoint& each : log().checkpoints()) {
+                if (!each.covered.leq(delivered())) {
+                    handler_->merge_state(key_bytes_of(each.state), each.covered);
+                    order_.merge(each);
+                    ++counters_.states_merged;
+                }
+            }
+            merging_ = {};
+        } catch (const std::exception& e) {
+            fail(merging_, std::string("the handler's merge_state() failed: ") + e.what());
+        }
+    }
+}
+
+void causal_service_impl::deliver(const operation& next) {
+    ++counters_.delivered;
+    if (!stable_.leq(next.past)) {
+        ++counters_.late;
+        report(net::log_level::warning, "causal_late_operation",
+               "an operation of " + to_string(next.origin) +
+                   " is concurrent with operations that were announced as stable");
+    }
+    call_handler("deliver()", [&] { handler_->deliver(next); });
+}
+
+// --- Publishing.
+
+result<> causal_service_impl::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
+    expect_size("an operation", payload.size(), payload_bytes_max);
+    expect_writable();
+    if (!is_busy_ && !shard_.is_loading()) {
+        const auto busy = raise_flag(is_busy_);
+        // Stability relies on this: an operation depends on all that its origin had when it answered a barrier.
+        catch_up();
+        schedule();
+        if (after.leq(delivered()) && !queue_.has_ready(delivered())) {
+            append(payload);
+            schedule();
+            return {};
+        }
+    }
+    queue_.push({std::move(payload), after, net::later(loop_.now(), options_.queue_timeout)});
+    schedule();
+    return result<>::unknown(errc::queued, "the operation waits for earlier ones");
+}
+
+void causal_service_impl::expect_writable() const {
+    if (objects_.is_frozen()) {
+        objects_.check_change(log_type_, log_key);
+    }
+    if (is_stopping_) {
+        throw_error(errc::stopping, "publishing an operation: the node is stopping");
+    }
+}
+
+void causal_service_impl::append(std::vector<std::byte>& payload) {
+    objects_.check_change(log_type_, log_key);
+    objects_.check_memory();
+    // The operation would not depend on those in the checkpoint, although other nodes may take them for stable.
+    if (!merging_.reason.empty()) {
+        throw_error(errc::compacted, "publishing an operation: " + merging_.reason);
+    }
+    if (backlog_ >= backlog_max()) {
+        throw_error(errc::overloaded, "publishing an operation: the log is full: " + saving_.reason);
+    }
+    const crdt::replica_id& self = objects_.self();
+    handler_->prepare(self, payload);
+    expect_size("an operation", payload.size(), std::min(payload_bytes_max, objects_.delta_bytes_max() / 4));
+    const crdt::dot id{self, delivered().at(self) + 1};
+    write({id, {order_.dependencies_for(self), std::string(key_text(payload))}});
+    ++counters_.published;
+    catch_up();
+    PHOENIX_ASSERT(contains(delivered(), id), "a node delivers its own operation at once", id.counter);
+}
+
+void causal_service_impl::advance_queue() {
+    const auto is_ready = [this](const queued_operation& each) {
+        return !shard_.is_loading() && each.after.leq(delivered());
+    };
+    const auto is_due = [&](const queued_operation& each) {
+        return is_stopping_ || is_ready(each) || loop_.now() >= each.deadline;
+    };
+    const auto drop = [this](const queued_operation& each, const std::system_error& why) {
+        ++counters_.dropped;
+        report(net::log_level::warning, "causal_operation_dropped",
+               std::string("a queued operation was dropped: ") + why.what());
+        call_handler("dropped()", [&] { handler_->dropped(each.payload, why); });
+    };
+    for (queued_operation& each : queue_.take(is_due)) {
+        try {
+            expect_writable();
+            if (!is_ready(each)) {
+                throw std::system_error(std::make_error_code(std::errc::timed_out),
+                                        shard_.is_loading() ? "waiting until the node has loaded"
+                                                            : "waiting for the dependencies of an operation");
+            }
+            append(each.payload);
+        } catch (const std::system_error& e) {
+            drop(each, e);
+        } catch (const std::exception& e) {
+            drop(each, std::system_error(std::make_error_code(std::errc::invalid_argument), e.what()));
+        }
+    }
+}
+
+void causal_service_impl::schedule() {
+    net::monotonic_time due = queue_.next_deadline();
+    if (queue_.has_ready(delivered())) {
+        // Even an immediate timer lets the loop turn, so a handler that publishes in each delivery cannot stall it.
+        due = shard_.is_loading() ? net::later(loop_.now(), loading_poll) : loop_.now();
+    }
+    next_work_.set(merging_.reason.empty() ? due : std::min(due, merging_.retry_at));
+}
+
+// --- Truncating.
+//
+// A node that has not received an operation when its checkpoint arrives must merge the whole state. So a checkpoint is
+// saved first, and written once its operations are stable. An absent member cannot delay that for long: it gets the state.
+
+void causal_service_impl::truncate() {
+    if (covered_ != log().covered()) {
+        covered_ = log().covered();
+        backlog_ = 0;
+        for (const auto& [id, entry] : log().entries()) {
+            backlog_ += contains(delivered(), id) ? entry.bytes() : 0;
+        }
+        draft_.reset();
+        saving_ = {};
+    }
+    if (!shard_.is_current() || loop_.now() < saving_.retry_at || !objects_.can_change(log_type_, log_key)) {
+        return;
+    }
+    try {
+        // A reload can drop an operation that no other node has. Only a checkpoint can then bring its effect to the
+        // others, and without it they could never deliver this node's later operations.
+        const bool has_lost_operations = !log().reaches(delivered());
+        if (has_lost_operations) {
+            draft_ = draft{save_checkpoint(), 0};
+        } else if (!draft_ && backlog_ >= checkpoint_threshold()) {
+            draft_ = draft{save_checkpoint(), std::min(backlog_ + options_.log_bytes_max / 4, backlog_max())};
+        }
+        if (!draft_ || (!draft_->saved.covered.leq(stable_) && backlog_ < draft_->due_bytes)) {
+            return;
+        }
+        const checkpoint saved = std::exchange(draft_, std::nullopt)->saved;
+        PHOENIX_ASSERT(saved.covered.leq(delivered()),
+                       "a checkpoint replaces only operations that are in it");
+        // In the same batch, the checkpoint would remove this node's latest operations before any peer has seen them.
+        shard_.close_batch();
+        write(causal_log(saved));
+        ++counters_.states_saved;
+    } catch (const std::exception& e) {
+        return fail(saving_, std::string("saving a checkpoint failed: ") + e.what());
+    }
+    if (covered_ != log().covered()) {
+        truncate();
+    }
+}
+
+std::size_t causal_service_impl::checkpoint_threshold() const {
+    // A checkpoint goes to all nodes and disks. That costs no more than the operations did if they outweigh it.
+    const std::size_t quarter = options_.log_bytes_max / 4;
+    const std::size_t worthwhile = std::max({quarter / 4, log().checkpoint_bytes(), std::size_t{1}});
+    if (backlog_ < worthwhile) {
+        return worthwhile;
+    }
+    // The first member saves for all. The others step in one by one, or each of them would send its state.
+    const std::vector<node_id> others = shard_.progress().other_members();
+    const auto rank =
+        static_cast<std::size_t>(std::ranges::lower_bound(others, objects_.self().node) - others.begin());
+    return rank == 0 ? worthwhile : worthwhile + 2 * quarter + quarter * (rank - 1) / others.size();
+}
+
+std::size_t causal_service_impl::backlog_max() const {
+    return options_.log_bytes_max + log().checkpoint_bytes();
+}
+
+checkpoint causal_service_impl::save_checkpoint() {
+    const std::vector<std::byte> state = handler_->save_state();
+    // The log travels as one object, which needs room for operations and for concurrent checkpoints.
+    expect_size("a state", state.size(), objects_.delta_bytes_max() / 16);
+    return order_.make_checkpoint(std::string(key_text(state)));
+}
+
+// --- Stability.
+//
+// After a barrier, every member has the operations that this node had before it, and its later operations depend on
+// them. This node has all of the members' earlier operations. Source: C. Baquero, P. S. Almeida, A. Shoker, Pure
+// Operation-Based Replicated Data Types (2017), section 5.
+
+net::task<> causal_service_impl::keep_stabilizing() {
+    const member_list& members = shard_.progress().members();
+    for (;;) {
+        co_await has_unstable_.wait();
+        co_await net::sleep_for(barrier_interval_);
+        // A node that loads does not know all members. Barriers skip an excluded member, but it still publishes.
+        if (!shard_.is_current() || !members.excluded().empty()) {
+            continue;
+        }
+        work();
+        const crdt::version_vector candidate = delivered();
+        co_await pass_barrier();
+        work();
+        if (find_blocker() == 0) {
+            const auto busy = raise_flag(is_busy_);
+            PHOENIX_ASSERT(stable_.leq(candidate) && candidate.leq(delivered()), "stability only grows");
+            stable_ = candidate;
+            call_handler("stabilize()", [&] { handler_->stabilize(stable_); });
+            truncate();
+        }
+        if (stable_ == delivered()) {
+            has_unstable_.reset();
+        }
+    }
+}
+
+net::task<> causal_service_impl::pass_barrier() {
+    barrier_ = shard_.rounds().ask();
+    while (!shard_.rounds().has_passed(barrier_)) {
+        co_await shard_.ticked().wait_until(net::no_deadline);
+    }
+}
+
+node_id causal_service_impl::find_blocker() const {
+    if (const auto& excluded = shard_.progress().members().excluded(); !excluded.empty()) {
+        return excluded.front();
+    }
+    // A checkpoint that is not merged yet may have operations that are concurrent with the delivered ones.
+    if (!merging_.reason.empty() || !shard_.is_current()) {
+        return objects_.self().node;
+    }
+    // Passing is not enough: the last operations of a member's former process may still be on their way.
+    const barriers& rounds = shard_.rounds();
+    return rounds.has_passed(barrier_) ? rounds.find_dissenter(barrier_) : rounds.find_blocker(barrier_);
+}
+
+// --- Failures and status.
+
+template <class Call>
+void causal_service_impl::call_handler(const char* function, const Call& call) {
+    try {
+        call();
+    } catch (const std::exception& e) {
+        ++counters_.handler_failures;
+        report(net::log_level::error, "causal_handler_failed",
+               fmt::format("the handler's {} failed: {}", function, e.what()));
+    }
+}
+
+void causal_service_impl::fail(setback& step, std::string reason) {
+    ++counters_.states_failed;
+    report(net::log_level::error, "causal_state_failed", reason);
+    step = {std::move(reason), net::later(loop_.now(), checkpoint_retry)};
+}
+
+void causal_service_impl::report(net::log_level level, std::string_view key, const std::string& text) const {
+    loop_.log(level, replication::detail::node_component, key, text, {{"node", objects_.self().node}});
+}
+
+causal_status causal_service_impl::status() const {
+    causal_status now{.stability_blocker =
+                          stable_ != delivered() && barrier_ != 0 ? find_blocker() : node_id(),
+                      .failure = merging_.reason.empty() ? saving_.reason : merging_.reason,
+                      .queue = queue_.usage(),
+                      .pending = {},
+                      .log = {log().entries().size(), log().entry_bytes()},
+                      .counters = counters_};
+    for (const auto& [id, entry] : log().entries()) {
+        if (!contains(delivered(), id)) {
+            ++now.pending.operations;
+            now.pending.bytes += entry.bytes();
+        }
+    }
+    return now;
+}
+
+void causal_service_impl::write_metrics(telemetry::metric_writer& out) const {
+    const causal_status now = status();
+    auto operations =
+        out.counter("phoenix_causal_operations_total", "Operations, by the event that was counted.");
+    operations.add({{"event", "published"}}, counters_.published);
+    operations.add({{"event", "delivered"}}, counters_.delivered);
+    operations.add({{"event", "dropped"}}, counters_.dropped);
+    operations.add({{"event", "late"}}, counters_.late);
+    auto states = out.counter("phoenix_causal_states_total", "Checkpoints of causal delivery.");
+    states.add({{"event", "saved"}}, counters_.states_saved);
+    states.add({{"event", "merged"}}, counters_.states_merged);
+    states.add({{"event", "failed"}}, counters_.states_failed);
+    out.counter("phoenix_causal_handler_failures_total", "Exceptions of the program's handler.")
+        .add(counters_.handler_failures);
+
+    auto buffered = out.gauge("phoenix_causal_buffered_operations", "Operations in a buffer.");
+    buffered.add({{"buffer", "queue"}}, now.queue.operations);
+    buffered.add({{"buffer", "pending"}}, now.pending.operations);
+    buffered.add({{"buffer", "log"}}, now.log.operations);
+    auto bytes = out.gauge("phoenix_causal_buffered_bytes", "Size of the operations in a buffer.");
+    bytes.add({{"buffer", "queue"}}, now.queue.bytes);
+    bytes.add({{"buffer", "pending"}}, now.pending.bytes);
+    bytes.add({{"buffer", "log"}}, now.log.bytes);
+    out.gauge("phoenix_causal_stability_blocker_id", "A member that stability waits for, or 0.")
+        .add(now.stability_blocker);
+}
+
+} // namespace detail
+
+} // namespace phoenix::replication::causal
