@@ -1,5 +1,5 @@
 # flatc generates a header from each schema. Only codec includes these headers.
-set(schemas session delta membership repair raft state trace causal keyspace presence pubsub cache client rpc recording)
+set(schemas session delta membership repair raft state trace keyspace presence pubsub cache client rpc recording)
 set(generated "")
 set(table_includes "")
 set(table_rows "")

@@ -2,7 +2,7 @@
 table_includes = ''
 table_rows = ''
 codec_schema = []
-foreach schema : ['session', 'delta', 'membership', 'repair', 'raft', 'state', 'trace', 'causal', 'keyspace', 'presence', 'pubsub', 'cache', 'client', 'rpc', 'recording']
+foreach schema : ['session', 'delta', 'membership', 'repair', 'raft', 'state', 'trace', 'keyspace', 'presence', 'pubsub', 'cache', 'client', 'rpc', 'recording']
   codec_schema += custom_target('codec_schema_' + schema,
     input: schema + '.fbs', output: schema + '_generated.h',
     command: [flatc, '--cpp', '--scoped-enums', '--reflect-names', '-o', '@OUTDIR@', '@INPUT@'])

@@ -70,10 +70,6 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<watermark>(from);
     expect_same_after_decoding<batch_trace>(from);
     expect_same_after_decoding<members>(from);
-    expect_same_after_decoding<causal_report>(from);
-    expect_same_after_decoding<causal_operations>(from);
-    expect_same_after_decoding<causal_fetch>(from);
-    expect_same_after_decoding<causal_state>(from);
     expect_same_after_decoding<field_schema>(from);
     expect_same_after_decoding<commit_query>(from);
     expect_same_after_decoding<commit_reply>(from);
@@ -283,8 +279,6 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
-    BOOST_TEST(static_cast<int>(frame_kind::causal_report) == 150);
-    BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
     BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 158);
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 160);

@@ -486,34 +486,6 @@ inline presence_page some(random_frames& from) {
 }
 
 template <>
-inline causal_report some(random_frames& from) {
-    return {from.some_identity(), from.number(),      from.number(),
-            from.coin(),          from.some_vector(), from.some_types()};
-}
-
-template <>
-inline causal_operations some(random_frames& from) {
-    causal_operations made{.is_reply = from.coin()};
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.operations.push_back({from.some_identity(), from.some_vector(), from.bytes(from.below(40))});
-    }
-    return made;
-}
-
-template <>
-inline causal_fetch some(random_frames& from) {
-    return {from.some_vector(), from.number()};
-}
-
-template <>
-inline causal_state some(random_frames& from) {
-    causal_state made{from.some_vector(), 0, from.below(1000), from.bytes(1 + from.below(40)),
-                      from.text(from.below(3))};
-    made.total_bytes = made.offset + made.data.size() + from.below(3);
-    return made;
-}
-
-template <>
 inline transfer_request some(random_frames& from) {
     return {from.number(), from.some_identity(), from.number()};
 }
@@ -738,7 +710,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(67)) {
+    switch (from.below(63)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -802,77 +774,69 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 30:
         return encode(some<batch_trace>(from));
     case 31:
-        return encode(some<causal_report>(from));
-    case 32:
-        return encode(some<causal_operations>(from));
-    case 33:
-        return encode(some<causal_fetch>(from));
-    case 34:
-        return encode(some<causal_state>(from));
-    case 35:
         return encode(some<sync_request>(from));
-    case 36:
+    case 32:
         return encode(some<keyspace_copies>(from));
-    case 37:
+    case 33:
         return encode(some<keyspace_request>(from));
-    case 38:
+    case 34:
         return encode(some<keyspace_reply>(from));
-    case 39:
+    case 35:
         return encode(some<raft_member_list>(from));
-    case 40:
+    case 36:
         return encode(some<list_status>(from));
-    case 41:
+    case 37:
         return encode(some<list_request>(from));
-    case 42:
+    case 38:
         return encode(some<presence_owners>(from));
-    case 43:
+    case 39:
         return encode(some<presence_neighbours>(from));
-    case 44:
+    case 40:
         return encode(some<presence_fetch>(from));
-    case 45:
+    case 41:
         return encode(some<presence_page>(from));
-    case 46:
+    case 42:
         return encode(some<field_schema>(from));
-    case 47:
+    case 43:
         return encode(some<commit_query>(from));
-    case 48:
+    case 44:
         return encode(some<commit_reply>(from));
-    case 49:
+    case 45:
         return encode(some<conflict_request>(from));
-    case 50:
+    case 46:
         return encode(some<conflict_reply>(from));
-    case 51:
+    case 47:
         return encode(some<cache_request>(from));
-    case 52:
+    case 48:
         return encode(some<cache_reply>(from));
-    case 53:
+    case 49:
         return encode(some<cache_revocation>(from));
-    case 54:
+    case 50:
         return encode(some<cache_promise>(from));
-    case 55:
+    case 51:
         return encode(some<clock_readings>(from));
-    case 56:
+    case 52:
         return encode(some<client_subscribe>(from));
-    case 57:
+    case 53:
         return encode(some<client_objects>(from));
-    case 58:
+    case 54:
         return encode(some<client_ack>(from));
-    case 59:
+    case 55:
         return encode(some<client_write>(from));
-    case 60:
+    case 56:
         return encode(some<client_result>(from));
-    case 61:
+    case 57:
         return encode(rpc_request{from.number(), from.text(from.below(20)), from.duration(),
                                   encode(some<cache_request>(from))});
-    case 62:
+    case 58:
         return encode(from.coin()
                           ? rpc_reply{.id = from.number(), .body = encode(some<cache_reply>(from))}
                           : rpc_reply{from.number(), rpc_outcome::rejected, 3, from.text(from.below(20))});
-    case 63:
+    case 59:
         return encode(rpc_cancel{from.number()});
-    case 64:
+    case 60:
         return encode(rpc_value{from.bytes(from.below(40))});
-    case 65:
+    case 61:
         return encode(publication{{from.some_identity(), from.some_identity(), 9, from.below(9),
                                    from.number(), from.number(), 1, 5, 45},
                                   from.bytes(from.below(40))});

@@ -113,14 +113,6 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<presence_fetch>(payload, reading), writing);
     case frame_kind::presence_page:
         return encode(decode<presence_page>(payload, reading), writing);
-    case frame_kind::causal_report:
-        return encode(decode<causal_report>(payload, reading), writing);
-    case frame_kind::causal_operations:
-        return encode(decode<causal_operations>(payload, reading), writing);
-    case frame_kind::causal_fetch:
-        return encode(decode<causal_fetch>(payload, reading), writing);
-    case frame_kind::causal_state:
-        return encode(decode<causal_state>(payload, reading), writing);
     case frame_kind::behind:
         return encode(decode<behind>(payload, reading), writing);
     case frame_kind::transfer_request:

@@ -47,10 +47,7 @@ struct frame_lie {
                        std::array{".key", ".keys", ".key_ends", ".deltas", ".bytes", ".states"}, is_column) &&
                    has_sound_data(frame);
         }
-        if (is_in({"causal_operations."})) {
-            return fields.get("causal_operations.is_reply") != 0 && field != "causal_operations.is_reply";
-        }
-        return is_in({"causal_state.covered", "causal_state.data"});
+        return false;
     }
 
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.

@@ -9,7 +9,6 @@
 
 #include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/detail/cache_messages.hpp>
-#include <phoenix/codec/detail/causal_messages.hpp>
 #include <phoenix/codec/detail/client_messages.hpp>
 #include <phoenix/codec/detail/clock_messages.hpp>
 #include <phoenix/codec/detail/delta_messages.hpp>
