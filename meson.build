@@ -73,7 +73,8 @@ endforeach
 
 # Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
 foreach folder : ['.'] + folders
-  install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'))
+  install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'),
+    exclude_files: 'codec/detail/generated/meson.build')
 endforeach
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
 # python3 check_coroutines.py FILE...

@@ -1,26 +1,22 @@
-# flatc generates a header from each schema. Only codec includes these headers.
-set(schemas session delta membership repair raft state trace causal keyspace presence pubsub cache client rpc recording)
-set(generated "")
-set(table_includes "")
-set(table_rows "")
-foreach(schema IN LISTS schemas)
-  set(header "${CMAKE_CURRENT_BINARY_DIR}/schema/${schema}_generated.h")
-  add_custom_command(OUTPUT "${header}" VERBATIM
-    COMMAND "${FLATC_EXECUTABLE}" --cpp --scoped-enums --reflect-names -o "${CMAKE_CURRENT_BINARY_DIR}/schema"
-            "${CMAKE_CURRENT_SOURCE_DIR}/schema/${schema}.fbs"
-    DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/schema/${schema}.fbs"
-    COMMENT "Compiling schema ${schema}.fbs")
-  list(APPEND generated "${header}")
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "schema/${schema}.fbs")
-  string(APPEND table_includes "#include <${schema}_generated.h>\n")
-  file(STRINGS "schema/${schema}.fbs" tables REGEX "^table ")
-  list(TRANSFORM tables REPLACE "^table ([A-Za-z0-9]+).*" "{\"\\1\", \\1TypeTable},\n")
-  string(APPEND table_rows ${tables})
-endforeach()
-configure_file(schema/message_tables.h.in schema/message_tables.h @ONLY)
+# From each schema, flatc generates accessors, which only codec includes. schema/generate.py generates the messages.
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
+file(GLOB schemas CONFIGURE_DEPENDS schema/*.fbs)
+set(generator "${CMAKE_CURRENT_SOURCE_DIR}/schema/generate.py")
+set(folder "${CMAKE_CURRENT_BINARY_DIR}/include/phoenix/codec/detail/generated")
+execute_process(COMMAND "${Python3_EXECUTABLE}" "${generator}" --list OUTPUT_VARIABLE messages COMMAND_ERROR_IS_FATAL ANY)
+string(REGEX MATCHALL "[^\n]+" messages "${messages}")
+list(TRANSFORM messages PREPEND "${folder}/")
+set(accessors ${schemas})
+list(TRANSFORM accessors REPLACE ".*/(.*)\\.fbs" "${CMAKE_CURRENT_BINARY_DIR}/schema/\\1_generated.h")
+add_custom_command(OUTPUT ${accessors} ${messages} VERBATIM
+  COMMAND "${FLATC_EXECUTABLE}" --cpp --scoped-enums --reflect-names -o "${CMAKE_CURRENT_BINARY_DIR}/schema" ${schemas}
+  COMMAND "${Python3_EXECUTABLE}" "${generator}" "${folder}"
+  DEPENDS ${schemas} "${generator}" schema/fbs.py
+  COMMENT "Compiling the schemas")
 
 phoenix_library(codec src)
-target_sources(phoenix_codec PRIVATE ${generated})
+target_sources(phoenix_codec PRIVATE ${accessors} ${messages})
+target_include_directories(phoenix_codec PUBLIC "$<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>")
 target_include_directories(phoenix_codec SYSTEM PRIVATE "${CMAKE_CURRENT_BINARY_DIR}/schema")
 # In its usual namespace, the linker would merge this copy of FlatBuffers with the program's, whatever their versions.
 target_compile_definitions(phoenix_codec PRIVATE flatbuffers=phoenix_flatbuffers)

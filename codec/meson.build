@@ -1,5 +1,6 @@
 subdir('schema')
-codec_sources = []
+subdir('include/phoenix/codec/detail/generated')
+codec_sources = [codec_messages]
 foreach source : fs.read('src/sources.txt').split()
   codec_sources += 'src' / source
 endforeach
@@ -9,4 +10,4 @@ phoenix_codec = library('phoenix_codec', codec_sources,
   cpp_args: '-Dflatbuffers=phoenix_flatbuffers',
   version: meson.project_version(), soversion: soversion,
   install: true)
-phoenix_codec_dep = declare_dependency(link_with: phoenix_codec, dependencies: own_public)
+phoenix_codec_dep = declare_dependency(link_with: phoenix_codec, sources: codec_headers, dependencies: own_public)

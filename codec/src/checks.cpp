@@ -65,11 +65,6 @@ void require_ascending(std::string_view where, std::span<const identity> identit
     }
 }
 
-void require_types(std::string_view where, std::span<const std::uint64_t> ids, const limits& bounds) {
-    require_at_most(where, bounds.types_max, ids.size());
-    require_ascending(where, ids);
-}
-
 void require_version_vector(std::string_view where, std::span<const vector_entry> has) {
     for (std::size_t i = 0; i < has.size(); ++i) {
         if (has[i].number == 0) [[unlikely]] {

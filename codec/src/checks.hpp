@@ -33,22 +33,16 @@ inline void require_rows(std::string_view where, std::size_t count, std::size_t 
 }
 
 template <class Enum>
-[[nodiscard]] Enum read_enum(std::string_view where, std::uint8_t found, Enum last) {
-    if (found > static_cast<std::uint8_t>(last)) [[unlikely]] {
-        refuse(where, "at most " + std::to_string(static_cast<int>(last)), found);
+void require_enum(std::string_view where, Enum found, Enum last) {
+    if (found > last) [[unlikely]] {
+        refuse(where, "at most " + std::to_string(static_cast<int>(last)), static_cast<std::uint64_t>(found));
     }
-    return static_cast<Enum>(found);
 }
 
-[[nodiscard]] inline std::chrono::nanoseconds read_duration(std::string_view where, std::uint64_t count) {
-    if (count > static_cast<std::uint64_t>(std::chrono::nanoseconds::max().count())) [[unlikely]] {
-        refuse(where, "a duration from 0 to 2^63 - 1 ns", count);
+inline void require_duration(std::string_view where, std::chrono::nanoseconds found) {
+    if (found.count() < 0) [[unlikely]] {
+        refuse(where, "a duration from 0 to 2^63 - 1 ns", static_cast<std::uint64_t>(found.count()));
     }
-    return std::chrono::nanoseconds(count);
-}
-
-[[nodiscard]] inline std::uint64_t write_duration(std::string_view where, std::chrono::nanoseconds duration) {
-    return read_duration(where, static_cast<std::uint64_t>(duration.count())).count();
 }
 
 /// Checks the positions at which the parts of a column end: none may be lower than the one before it, and the last must
@@ -57,9 +51,6 @@ void require_ends(std::string_view where, std::span<const std::uint32_t> ends, s
 
 void require_ascending(std::string_view where, std::span<const std::uint64_t> numbers);
 void require_ascending(std::string_view where, std::span<const identity> identities);
-
-/// Requires that the type ids ascend, and that there are at most `bounds.types_max` of them.
-void require_types(std::string_view where, std::span<const std::uint64_t> ids, const limits& bounds);
 
 /// Requires entries sorted by origin, each origin at most once, and numbers of at least 1.
 void require_version_vector(std::string_view where, std::span<const vector_entry> has);

@@ -48,27 +48,36 @@ std::shared_ptr<std::uint64_t[]> frame_memory::words_before(const std::uint8_t* 
 }
 
 message_builder::message_builder(frame_kind kind, const limits& bounds, std::size_t bytes)
-    : kind_(kind), lane_(lane_of(kind)), bytes_max_(bounds.frame_bytes_max),
-      builder_(table_bytes + bytes, &memory_) {
+    : message_builder(to_string(kind), bounds, bytes) {
+    kind_ = kind;
+    lane_ = lane_of(kind);
+}
+
+message_builder::message_builder(std::string_view table, const limits& bounds, std::size_t bytes)
+    : table_(table), bytes_max_(bounds.frame_bytes_max), builder_(table_bytes + bytes, &memory_) {
     // Makes Finish() pad the message to a multiple of 8 bytes, so that its beginning is aligned like its end.
     builder_.Align(sizeof(std::uint64_t));
 }
 
-frame message_builder::seal() {
+std::uint32_t message_builder::checked_length() const {
     const auto length = static_cast<std::uint32_t>(builder_.GetSize());
     if (length > bytes_max_) {
-        refuse_limit(std::string(to_string(kind_)) + " in bytes", bytes_max_, length);
+        refuse_limit(std::string(table_) + " in bytes", bytes_max_, length);
     }
-    return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, lane_, length);
+    return length;
 }
 
-flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> payload,
+frame message_builder::seal() {
+    return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, lane_, checked_length());
+}
+
+flatbuffers::Verifier make_verifier(std::string_view table, std::span<const std::byte> payload,
                                     const limits& bounds) {
     // The verifier checks offsets, but not the address of the buffer. Reading a misaligned buffer is undefined.
     const auto misaligned_by = reinterpret_cast<std::uintptr_t>(payload.data()) % 8;
     PHOENIX_ASSERT(misaligned_by == 0, "a payload must be aligned to 8 bytes: copy it to aligned memory",
                    misaligned_by);
-    require_at_most(to_string(kind), bounds.frame_bytes_max, payload.size());
+    require_at_most(table, bounds.frame_bytes_max, payload.size());
     flatbuffers::Verifier::Options options;
     options.max_depth = 1;
     options.max_tables = 1;
@@ -76,9 +85,8 @@ flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> 
                                  options);
 }
 
-void refuse_buffer(frame_kind kind, std::size_t size) {
-    refuse(to_string(kind), "a valid FlatBuffer of this kind",
-           fmt::format("{} bytes that do not form one", size));
+void refuse_buffer(std::string_view table, std::size_t size) {
+    refuse(table, "a valid FlatBuffer of this kind", fmt::format("{} bytes that do not form one", size));
 }
 
 void require_aligned(std::string_view where, const void* at, std::size_t alignment) {

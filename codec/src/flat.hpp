@@ -1,17 +1,24 @@
 // Builds each FlatBuffer in the memory of its frame, and verifies received FlatBuffers before they are read.
 #pragma once
 
+#include <phoenix/codec/detail/message.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 
 #include "checks.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
+#include <map>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
+#include <type_traits>
+#include <utility>
 #include <vector>
 
 #include <flatbuffers/flatbuffers.h>
@@ -40,9 +47,12 @@ class message_builder {
 public:
     message_builder(frame_kind kind, const limits& bounds, std::size_t bytes);
 
+    /// For the body of a call.
+    message_builder(std::string_view table, const limits& bounds, std::size_t bytes);
+
     [[nodiscard]] flatbuffers::FlatBufferBuilder& flat() noexcept { return builder_; }
 
-    /// Replaces lane_of() for an optional kind.
+    /// Replaces lane_of().
     void set_lane(lane on) noexcept { lane_ = on; }
 
     template <class Number>
@@ -78,30 +88,45 @@ public:
         return seal();
     }
 
+    template <class Table>
+    [[nodiscard]] rpc_body finish_body(flatbuffers::Offset<Table> root) {
+        builder_.Finish(root);
+        const auto* const first = reinterpret_cast<const std::byte*>(builder_.GetBufferPointer());
+        return {first, first + checked_length()};
+    }
+
 private:
+    [[nodiscard]] std::uint32_t checked_length() const;
     [[nodiscard]] frame seal();
 
-    frame_kind kind_;
-    lane lane_;
+    std::string_view table_;
+    frame_kind kind_ = {};
+    lane lane_ = {};
     std::uint32_t bytes_max_;
     frame_memory memory_;
     flatbuffers::FlatBufferBuilder builder_;
 };
 
 /// Returns a verifier that accepts a single table without nested tables.
-[[nodiscard]] flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> payload,
+[[nodiscard]] flatbuffers::Verifier make_verifier(std::string_view table, std::span<const std::byte> payload,
                                                   const limits& bounds);
 
-[[noreturn, gnu::cold]] void refuse_buffer(frame_kind kind, std::size_t size);
+[[noreturn, gnu::cold]] void refuse_buffer(std::string_view table, std::size_t size);
+
+template <class Table>
+[[nodiscard]] const Table& verified(std::string_view table, std::span<const std::byte> payload,
+                                    const limits& bounds) {
+    flatbuffers::Verifier verifier = make_verifier(table, payload, bounds);
+    if (!verifier.VerifyBuffer<Table>(nullptr)) [[unlikely]] {
+        refuse_buffer(table, payload.size());
+    }
+    return *flatbuffers::GetRoot<Table>(payload.data());
+}
 
 template <class Table>
 [[nodiscard]] const Table& verified(frame_kind kind, std::span<const std::byte> payload,
                                     const limits& bounds) {
-    flatbuffers::Verifier verifier = make_verifier(kind, payload, bounds);
-    if (!verifier.VerifyBuffer<Table>(nullptr)) [[unlikely]] {
-        refuse_buffer(kind, payload.size());
-    }
-    return *flatbuffers::GetRoot<Table>(payload.data());
+    return verified<Table>(to_string(kind), payload, bounds);
 }
 
 /// Checks the alignment of a vector's elements. FlatBuffers' verifier checks only the alignment of the vector's length.
@@ -180,9 +205,145 @@ struct lists_writer {
         ends.push_back(static_cast<std::uint32_t>(values.size()));
     }
 
-    void add_text(std::string_view value) { add(std::as_bytes(std::span(value))); }
-
     [[nodiscard]] lists<Element> view() const noexcept { return {ends, values}; }
 };
+
+// --- For the code that generate.py writes.
+
+/// A vector that is written in place. Pass all its parts to count(), call reserve(), and pass them to append().
+template <class Element>
+class column_writer {
+public:
+    template <class List>
+    void count(const List& part) noexcept {
+        size_ += part.size();
+    }
+
+    [[nodiscard]] std::size_t bytes() const noexcept { return size_ * sizeof(Element); }
+
+    void reserve(flatbuffers::FlatBufferBuilder& builder) {
+        builder_ = &builder;
+        if (size_ > 0) {
+            // For other elements than bytes, the builder's signature and its alignment differ between versions.
+            builder.PreAlign(bytes(), alignof(Element));
+            std::uint8_t* first = nullptr;
+            offset_ = builder.CreateUninitializedVector(bytes(), &first).o;
+            flatbuffers::WriteScalar(first - sizeof(flatbuffers::uoffset_t),
+                                     static_cast<flatbuffers::uoffset_t>(size_));
+        }
+    }
+
+    /// Returns the position at which the part ends.
+    template <class List>
+    std::uint32_t append(const List& part) {
+        static_assert(sizeof(*part.data()) == sizeof(Element));
+        copy(part.data(), part.size());
+        return end_;
+    }
+
+    template <class List, class Convert>
+    std::uint32_t append(const List& part, Convert convert) {
+        for (const auto& each : part) {
+            const Element converted = convert(each);
+            copy(&converted, 1);
+        }
+        return end_;
+    }
+
+    [[nodiscard]] auto offset() const noexcept {
+        using stored = std::conditional_t<std::is_class_v<Element>, const Element*, Element>;
+        return flatbuffers::Offset<flatbuffers::Vector<stored>>(offset_);
+    }
+
+private:
+    void copy(const void* from, std::size_t elements) {
+        PHOENIX_ASSERT(elements <= size_ - end_, "each part of a column was counted", elements, size_, end_);
+        if (elements > 0) {
+            // The builder may have moved its memory since reserve(). Its offsets count from the end.
+            std::uint8_t* const vector = builder_->GetCurrentBufferPointer() + builder_->GetSize() - offset_;
+            std::memcpy(vector + sizeof(flatbuffers::uoffset_t) + end_ * sizeof(Element), from,
+                        elements * sizeof(Element));
+            end_ += static_cast<std::uint32_t>(elements);
+        }
+    }
+
+    flatbuffers::FlatBufferBuilder* builder_ = nullptr;
+    std::size_t size_ = 0;
+    flatbuffers::uoffset_t offset_ = 0;
+    std::uint32_t end_ = 0;
+};
+
+/// Hands out the parts of a pool. Parts cannot overlap, so the size of a decoded message is bounded by its payload.
+template <class Element>
+class column_reader {
+public:
+    column_reader(std::string_view where, std::span<const Element> pool) noexcept
+        : where_(where), pool_(pool) {}
+
+    /// Returns the elements from the end of the previous part up to `end`.
+    [[nodiscard]] std::span<const Element> take(std::uint32_t end) {
+        if (end < taken_ || end > pool_.size()) [[unlikely]] {
+            refuse(where_, "end positions that never decrease, and lie within the pool", end);
+        }
+        return pool_.first(end).subspan(std::exchange(taken_, end));
+    }
+
+    void finish() const {
+        if (taken_ != pool_.size()) [[unlikely]] {
+            refuse(where_, "a pool that ends with its last part", pool_.size());
+        }
+    }
+
+private:
+    std::string_view where_;
+    std::span<const Element> pool_;
+    std::uint32_t taken_ = 0;
+};
+
+template <class Struct>
+[[nodiscard]] Struct or_zeros(const Struct* field) noexcept {
+    return field != nullptr ? *field : Struct();
+}
+
+template <class Element, class Convert>
+[[nodiscard]] auto converted(std::span<const Element> elements, Convert convert) {
+    std::vector<std::invoke_result_t<Convert, const Element&>> all;
+    all.reserve(elements.size());
+    for (const Element& each : elements) {
+        all.push_back(convert(each));
+    }
+    return all;
+}
+
+template <class Value>
+[[nodiscard]] std::map<std::uint64_t, Value> to_map(std::string_view where,
+                                                    std::vector<std::pair<std::uint64_t, Value>> pairs) {
+    std::map<std::uint64_t, Value> all;
+    for (auto& each : pairs) {
+        if (!all.empty() && each.first <= all.rbegin()->first) {
+            refuse(where, "keys in ascending order, each once", each.first);
+        }
+        all.insert(all.end(), std::move(each));
+    }
+    return all;
+}
+
+template <std::size_t Size>
+[[nodiscard]] std::array<std::byte, Size> to_array(std::string_view where, std::span<const std::byte> found,
+                                                   bool may_be_absent) {
+    if (found.size() != Size && !(may_be_absent && found.empty())) {
+        refuse(where, std::to_string(Size) + " bytes", found.size());
+    }
+    std::array<std::byte, Size> all{};
+    std::ranges::copy(found, all.begin());
+    return all;
+}
+
+struct table_layout {
+    std::string_view name;
+    flatbuffers::TypeFunction layout;
+};
+
+[[nodiscard]] std::span<const table_layout> table_layouts() noexcept;
 
 } // namespace phoenix::codec::detail

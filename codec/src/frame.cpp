@@ -1,6 +1,7 @@
 #include <phoenix/codec/frame.hpp>
 
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/detail/generated/catalog.hpp>
 
 #include "checks.hpp"
 
@@ -12,102 +13,9 @@ namespace phoenix::codec {
 
 namespace {
 
-enum class payload_form : std::uint8_t { table, compressed };
-
-struct kind_traits {
-    frame_kind kind = {};
-    std::string_view name = {};
-    lane on = lane::control;
-    payload_form payload = payload_form::table;
-};
-
-constexpr kind_traits known_kinds[] = {
-    {frame_kind::hello, "hello", lane::control},
-    {frame_kind::proof, "proof", lane::control},
-    {frame_kind::welcome, "welcome", lane::control},
-    {frame_kind::bye, "bye", lane::control},
-    {frame_kind::ping, "ping", lane::control},
-    {frame_kind::pong, "pong", lane::control},
-    {frame_kind::fragment, "fragment", lane::bulk},
-    {frame_kind::ack, "ack", lane::control},
-    {frame_kind::batch, "batch", lane::bulk},
-    {frame_kind::batch_part, "batch_part", lane::bulk},
-    {frame_kind::behind, "behind", lane::control},
-    {frame_kind::transfer_request, "transfer_request", lane::control},
-    {frame_kind::transfer_begin, "transfer_begin", lane::bulk},
-    {frame_kind::transfer_objects, "transfer_objects", lane::bulk},
-    {frame_kind::transfer_part, "transfer_part", lane::bulk},
-    {frame_kind::transfer_ack, "transfer_ack", lane::control},
-    {frame_kind::transfer_end, "transfer_end", lane::bulk},
-    {frame_kind::transfer_cancel, "transfer_cancel", lane::control},
-    {frame_kind::batch_ack, "batch_ack", lane::control},
-    {frame_kind::members, "members", lane::control},
-    {frame_kind::state_digest, "state_digest", lane::control},
-    {frame_kind::merkle_request, "merkle_request", lane::bulk},
-    {frame_kind::merkle_reply, "merkle_reply", lane::bulk},
-    {frame_kind::object_request, "object_request", lane::bulk},
-    {frame_kind::object_copies, "object_copies", lane::bulk},
-    {frame_kind::object_offer, "object_offer", lane::bulk},
-    {frame_kind::packed, "packed", lane::bulk, payload_form::compressed},
-    {frame_kind::durable_batches, "durable_batches", lane::control},
-    {frame_kind::raft_hello, "raft_hello", lane::control},
-    {frame_kind::raft_steps, "raft_steps", lane::control},
-    {frame_kind::raft_snapshot, "raft_snapshot", lane::bulk},
-    {frame_kind::raft_snapshot_ack, "raft_snapshot_ack", lane::control},
-    {frame_kind::packed_batch, "packed_batch", lane::bulk, payload_form::compressed},
-    {frame_kind::packed_objects, "packed_objects", lane::bulk, payload_form::compressed},
-    {frame_kind::ack_request, "ack_request", lane::bulk},
-    {frame_kind::barrier, "barrier", lane::control},
-    {frame_kind::watermark, "watermark", lane::control},
-    {frame_kind::short_batch, "short_batch", lane::bulk, payload_form::compressed},
-    {frame_kind::short_ack, "short_ack", lane::control, payload_form::compressed},
-    {frame_kind::batch_trace, "batch_trace", lane::bulk},
-    {frame_kind::raft_survey, "raft_survey", lane::control},
-    {frame_kind::causal_report, "causal_report", lane::control},
-    {frame_kind::causal_operations, "causal_operations", lane::bulk},
-    {frame_kind::causal_fetch, "causal_fetch", lane::control},
-    {frame_kind::causal_state, "causal_state", lane::bulk},
-    {frame_kind::raft_relay, "raft_relay", lane::control},
-    {frame_kind::publication, "publication", lane::bulk},
-    {frame_kind::sync_request, "sync_request", lane::control},
-    {frame_kind::clock_readings, "clock_readings", lane::control},
-    {frame_kind::raft_member_list, "raft_member_list", lane::control},
-    {frame_kind::list_status, "list_status", lane::control},
-    {frame_kind::list_request, "list_request", lane::control},
-    {frame_kind::rpc_request, "rpc_request", lane::control},
-    {frame_kind::rpc_reply, "rpc_reply", lane::control},
-    {frame_kind::rpc_cancel, "rpc_cancel", lane::control},
-    {frame_kind::presence_owners, "presence_owners", lane::control},
-    {frame_kind::presence_neighbours, "presence_neighbours", lane::control},
-    {frame_kind::presence_fetch, "presence_fetch", lane::control},
-    {frame_kind::presence_page, "presence_page", lane::control},
-    {frame_kind::keyspace_copies, "keyspace_copies", lane::control},
-    {frame_kind::keyspace_frames, "keyspace_frames", lane::control},
-    {frame_kind::keyspace_request, "keyspace_request", lane::bulk},
-    {frame_kind::keyspace_reply, "keyspace_reply", lane::bulk},
-    {frame_kind::short_envelope, "short_envelope", lane::control, payload_form::compressed},
-    {frame_kind::rpc_value, "rpc_value", lane::bulk},
-    {frame_kind::compact_ack, "compact_ack", lane::control, payload_form::compressed},
-    {frame_kind::batch_subscription, "batch_subscription", lane::control},
-    {frame_kind::cache_request, "cache_request", lane::bulk},
-    {frame_kind::cache_reply, "cache_reply", lane::bulk},
-    {frame_kind::cache_revocation, "cache_revocation", lane::bulk},
-    {frame_kind::cache_promise, "cache_promise", lane::control},
-    {frame_kind::field_schema, "field_schema", lane::control},
-    {frame_kind::commit_query, "commit_query", lane::control},
-    {frame_kind::commit_reply, "commit_reply", lane::control},
-    {frame_kind::conflict_request, "conflict_request", lane::control},
-    {frame_kind::conflict_reply, "conflict_reply", lane::control},
-    {frame_kind::client_subscribe, "client_subscribe", lane::control},
-    {frame_kind::client_objects, "client_objects", lane::bulk},
-    {frame_kind::client_ack, "client_ack", lane::control},
-    {frame_kind::client_write, "client_write", lane::bulk},
-    {frame_kind::client_result, "client_result", lane::bulk},
-};
-
 constexpr auto traits_by_kind = [] {
-    std::array<kind_traits, 256> all;
-    for (const kind_traits& each : known_kinds) {
+    std::array<detail::kind_traits, 256> all;
+    for (const detail::kind_traits& each : detail::known_kinds) {
         all[static_cast<std::size_t>(each.kind)] = each;
     }
     return all;
@@ -128,8 +36,13 @@ lane lane_of(frame_kind kind) noexcept {
     return traits_by_kind[static_cast<std::size_t>(kind)].on;
 }
 
+bool detail::may_use(frame_kind kind, lane on) noexcept {
+    const kind_traits& traits = traits_by_kind[static_cast<std::size_t>(kind)];
+    return on == traits.on || (on <= lane::bulk && (is_optional(kind) || traits.has_either_lane));
+}
+
 bool is_compressed(frame_kind kind) noexcept {
-    return traits_by_kind[static_cast<std::size_t>(kind)].payload == payload_form::compressed;
+    return traits_by_kind[static_cast<std::size_t>(kind)].is_compressed;
 }
 
 std::string_view to_string(compression method) noexcept {
@@ -193,7 +106,7 @@ frame frame::copy_of(std::span<const std::byte> whole) {
 
 frame frame::seal(std::shared_ptr<std::uint64_t[]> words, frame_kind kind, codec::lane lane,
                   std::uint32_t length) {
-    PHOENIX_ASSERT(is_optional(kind) || lane == lane_of(kind),
+    PHOENIX_ASSERT(detail::may_use(kind, lane),
                    "a frame uses the lane assigned to its kind, unless the kind is optional", kind, lane);
     return finish(std::move(words), {.kind = kind, .lane = lane, .length = length, .raw_length = length});
 }

@@ -32,7 +32,7 @@ template <class Table>
 [[nodiscard]] std::optional<end_columns> find_ends(frame_kind kind, std::span<const std::byte> payload) {
     // The size of the payload was checked when the frame was built or received.
     const limits bounds{.frame_bytes_max = static_cast<std::uint32_t>(payload.size())};
-    if (!detail::make_verifier(kind, payload, bounds).VerifyBuffer<Table>(nullptr)) {
+    if (!detail::make_verifier(to_string(kind), payload, bounds).VerifyBuffer<Table>(nullptr)) {
         return std::nullopt;
     }
     const auto locate = [&](const flatbuffers::Vector<std::uint32_t>* column) -> column_location {
@@ -89,7 +89,7 @@ template <class Change>
 [[nodiscard]] frame with_ends(const received_frame& converted) {
     std::optional<end_columns> columns = find_ends(converted);
     if (!columns) {
-        detail::refuse_buffer(converted.kind(), converted.payload().size());
+        detail::refuse_buffer(to_string(converted.kind()), converted.payload().size());
     }
     // The columns may overlap each other, so their changes are undone in reverse order.
     std::swap(columns->front(), columns->back());

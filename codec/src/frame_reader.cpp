@@ -79,7 +79,7 @@ frame_header frame_reader::checked_header(const std::byte* from) {
     } else if (to_string(header.kind).empty()) [[unlikely]] {
         refuse(errc::malformed_frame, 4,
                "a known kind of frame, or an optional one (128 to 255)" + found(header.kind));
-    } else if (header.lane != lane_of(header.kind)) [[unlikely]] {
+    } else if (!detail::may_use(header.kind, header.lane)) [[unlikely]] {
         refuse(errc::malformed_frame, 5,
                fmt::format("lane {} for {}{}", static_cast<int>(lane_of(header.kind)), to_string(header.kind),
                            found(header.lane)));

@@ -194,7 +194,7 @@ frame frame_expander::expand_envelope(const received_frame& received) {
 frame frame_expander::expand_inner(frame_kind kind, lane on, std::span<const std::byte> payload,
                                    const channel_address& channel) {
     const bool is_short = kind == frame_kind::short_batch || kind == frame_kind::compact_ack;
-    if ((is_short || !is_optional(kind)) ? lane_of(kind) != on : is_compressed(kind)) {
+    if (!detail::may_use(kind, on) || (is_compressed(kind) && !is_short)) {
         detail::refuse("short_envelope.kind", "a kind that an envelope of this lane may contain",
                        static_cast<std::uint64_t>(kind));
     }

@@ -1,44 +1,23 @@
 #include <phoenix/codec/detail/reflection.hpp>
 
+#include <phoenix/codec/detail/generated/catalog.hpp>
+
 #include "flat.hpp"
 
-#include <array>
+#include <algorithm>
 #include <cstring>
 #include <limits>
-#include <string>
 
 #include <flatbuffers/minireflect.h>
-#include <message_tables.h>
 
 namespace phoenix::codec {
 
 namespace {
 
-/// Turns "BatchPart" into "batch_part".
-[[nodiscard]] std::string kind_name_of(std::string_view table) {
-    std::string name;
-    for (const char each : table) {
-        const bool is_upper = each >= 'A' && each <= 'Z';
-        name += is_upper && !name.empty() ? "_" : "";
-        name += is_upper ? static_cast<char>(each - 'A' + 'a') : each;
-    }
-    return name;
-}
-
-[[nodiscard]] const flatbuffers::TypeTable* find_message_table(frame_kind kind) {
-    static const auto by_kind = [] {
-        std::array<const flatbuffers::TypeTable*, 256> tables{};
-        for (const wire::named_table& table : wire::message_tables) {
-            const std::string name = kind_name_of(table.name);
-            for (std::size_t number = 0; number < tables.size(); ++number) {
-                if (to_string(static_cast<frame_kind>(number)) == name) {
-                    tables[number] = table.layout();
-                }
-            }
-        }
-        return tables;
-    }();
-    return by_kind[static_cast<std::size_t>(kind)];
+[[nodiscard]] const flatbuffers::TypeTable* find_message_table(std::string_view name) {
+    const auto all = detail::table_layouts();
+    const auto found = std::ranges::find(all, name, &detail::table_layout::name);
+    return found != all.end() ? found->layout() : nullptr;
 }
 
 } // namespace
@@ -103,26 +82,26 @@ std::vector<reflected_field> reflected_field::children() const {
 }
 
 bool has_table(frame_kind kind) {
-    return find_message_table(kind) != nullptr;
+    return find_message_table(to_string(kind)) != nullptr;
 }
 
 // The generated verifiers skip deprecated fields, but mini-reflection lists them. So each field is verified here.
-std::vector<reflected_field> reflect(frame_kind kind, std::span<const std::byte> payload) {
+std::vector<reflected_field> reflect(std::string_view table, std::span<const std::byte> payload) {
     const auto require = [&](bool holds) {
         if (!holds) {
-            detail::refuse_buffer(kind, payload.size());
+            detail::refuse_buffer(table, payload.size());
         }
     };
-    const flatbuffers::TypeTable* const layout = find_message_table(kind);
+    const flatbuffers::TypeTable* const layout = find_message_table(table);
     flatbuffers::Verifier verifier = detail::make_verifier(
-        kind, payload, {.frame_bytes_max = std::numeric_limits<std::int32_t>::max() - 1});
+        table, payload, {.frame_bytes_max = std::numeric_limits<std::int32_t>::max() - 1});
     require(layout != nullptr && verifier.VerifyOffset(0) != 0);
-    const auto* const table = flatbuffers::GetRoot<flatbuffers::Table>(payload.data());
-    require(table->VerifyTableStart(verifier));
+    const auto* const root = flatbuffers::GetRoot<flatbuffers::Table>(payload.data());
+    require(root->VerifyTableStart(verifier));
 
     std::vector<reflected_field> fields;
     for (flatbuffers::voffset_t index = 0; index < layout->num_elems; ++index) {
-        const std::size_t slot = table->GetOptionalFieldOffset(flatbuffers::FieldIndexToOffset(index));
+        const std::size_t slot = root->GetOptionalFieldOffset(flatbuffers::FieldIndexToOffset(index));
         if (slot == 0) {
             continue;
         }
@@ -142,6 +121,25 @@ std::vector<reflected_field> reflect(frame_kind kind, std::span<const std::byte>
         fields.push_back(field);
     }
     return fields;
+}
+
+std::string_view body_table(frame_kind envelope, std::span<const reflected_field> fields) {
+    const auto named = std::ranges::find(fields, "method", &reflected_field::name);
+    const std::string_view method = named != fields.end() ? detail::text(named->bytes()) : "";
+    std::string_view table;
+    for (const detail::body_use& each : detail::body_uses) {
+        if (each.envelope == envelope && (each.method == method || (each.method == "*" && table.empty()))) {
+            table = each.table;
+        }
+    }
+    return table;
+}
+
+pool_ends ends_of(std::string_view table, std::string_view pool) noexcept {
+    const auto* const found = std::ranges::find_if(detail::pool_uses, [&](const detail::pool_use& each) {
+        return each.table == table && each.pool == pool;
+    });
+    return found != std::end(detail::pool_uses) ? found->ends : pool_ends();
 }
 
 } // namespace phoenix::codec

@@ -119,14 +119,15 @@ class Client:
     def _apply(self, message):
         self.time_us = message.timeUs
         self.is_complete |= message.isComplete
-        states = split(message.states, message.stateEnds)
+        states = split(message.states, [entry.stateEnd for entry in message.entries])
         if states:
             states[0] = self.partial_state + states[0]
             self.partial_state = states.pop() if message.remaining else b""
         # With whole states, the actions need no attention: an entry erases its object if it has no state.
-        for entry_type, key, state in zip(message.types, split(message.keys, message.keyEnds), states):
-            name = self.tree.name(entry_type, key)
-            self.store(name, entry_type, key, state)
+        keys = split(message.keys, [entry.keyEnd for entry in message.entries])
+        for entry, key, state in zip(message.entries, keys, states):
+            name = self.tree.name(entry.type, key)
+            self.store(name, entry.type, key, state)
             if self.overtaken is not None:
                 self.overtaken.add(name)
 
@@ -163,5 +164,5 @@ class Client:
                 break
         if name in self.overtaken:
             return False
-        self.store(name, copy.types[0], bytes(copy.keys), state)
+        self.store(name, copy.copies[0].type, bytes(copy.keys), state)
         return True

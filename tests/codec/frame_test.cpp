@@ -92,7 +92,7 @@ BOOST_AUTO_TEST_CASE(any_header_survives_reading_and_writing) {
 }
 
 BOOST_AUTO_TEST_CASE(encoding_a_message_takes_one_allocation) {
-    const hello greeting{.cluster = std::string(200, 'c'), .self = {1, 2}, .wall_us = 3};
+    const hello greeting{.cluster = std::string(200, 'c'), .node = 1, .incarnation = 2, .wall_us = 3};
     const behind news{.has = {{{1, 1}, 1}, {{2, 1}, 9}, {{3, 1}, 5}}};
     const std::size_t before = allocations_so_far();
     const frame first = encode(greeting);

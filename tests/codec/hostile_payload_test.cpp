@@ -108,7 +108,7 @@ BOOST_AUTO_TEST_CASE(every_payload_with_random_changes_is_refused_or_decodes_to_
 BOOST_AUTO_TEST_CASE(an_empty_payload_is_refused) {
     for (int number = 0; number < 32; ++number) {
         const auto kind = static_cast<frame_kind>(number);
-        if (!to_string(kind).empty()) {
+        if (has_table(kind)) {
             BOOST_TEST(says(refusal(errc::malformed_message, [&] { (void)read_again(kind, {}, {}, {}); }),
                             std::string(to_string(kind)) + ": expected a valid FlatBuffer"));
         }
@@ -142,6 +142,30 @@ BOOST_AUTO_TEST_CASE(columns_of_a_report_must_have_one_element_for_each_row) {
                     "ack.has_ends: expected the last end position to be 1"));
     BOOST_TEST(says(refused(one().column<std::uint32_t>(4, {1})),
                     "ack.neighbour_ends: expected the last end position to be 0"));
+}
+
+BOOST_AUTO_TEST_CASE(the_parts_of_a_pool_follow_each_other_and_fill_it) {
+    const auto keys_of = [](const std::vector<std::uint32_t>& ends) {
+        const auto payload = hand_made()
+                                 .column(1, std::vector{'k'})
+                                 .column(2, ends)
+                                 .column(3, std::vector{'a', 'b', 'c'})
+                                 .payload();
+        return decode<client_subscribe>(payload.bytes(), {}).keys;
+    };
+    BOOST_TEST((keys_of({2, 2, 3}) == std::vector<std::string>{"ab", "", "c"}));
+    for (const std::vector<std::uint32_t>& ends : {std::vector{3U, 0U, 3U}, {4}, {2}, {}}) {
+        BOOST_TEST(
+            says(refusal(errc::malformed_message, [&] { (void)keys_of(ends); }), "client_subscribe.keys"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(each_raft_step_needs_a_message_of_its_kind) {
+    raft_steps sent{.steps = {{.kind = raft_kind::read_index}}, .timeouts = {timeout_now()}};
+    BOOST_TEST(
+        says(refusal(errc::malformed_message, [&] { (void)encode(sent); }), "one message for each step"));
+    sent.steps.front().kind = static_cast<raft_kind>(raft_steps::kind_count);
+    BOOST_TEST(says(refusal(errc::malformed_message, [&] { (void)encode(sent); }), "raft_steps.steps.kind"));
 }
 
 BOOST_AUTO_TEST_CASE(trap_frame_alignment) {

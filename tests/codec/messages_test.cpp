@@ -25,10 +25,12 @@ template <class Message>
 void expect_same_after_decoding(random_source& from) {
     for (std::size_t left = case_count(200); left > 0; --left) {
         const auto sent = some<Message>(from);
-        const frame whole = encode(sent);
-        BOOST_TEST((whole.kind() == Message::kind));
-        BOOST_TEST((whole.on() == lane_of(Message::kind)));
-        BOOST_TEST((decode<Message>(whole.payload(), limits{}) == sent));
+        const auto whole = encode(sent);
+        if constexpr (testing::has_kind<Message>) {
+            BOOST_TEST((whole.kind() == Message::kind));
+            BOOST_TEST((whole.on() == lane_of(Message::kind)));
+        }
+        BOOST_TEST((decode<Message>(whole, limits{}) == sent));
     }
 }
 
@@ -44,66 +46,14 @@ constexpr identity bob{2, 5};
 
 BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     random_source from;
-    expect_same_after_decoding<hello>(from);
-    expect_same_after_decoding<proof>(from);
-    expect_same_after_decoding<welcome>(from);
-    expect_same_after_decoding<bye>(from);
-    expect_same_after_decoding<ping>(from);
-    expect_same_after_decoding<pong>(from);
-    expect_same_after_decoding<ack>(from);
-    expect_same_after_decoding<behind>(from);
-    expect_same_after_decoding<durable_batches>(from);
-    expect_same_after_decoding<sync_request>(from);
-    expect_same_after_decoding<clock_readings>(from);
-    expect_same_after_decoding<batch_subscription>(from);
-    expect_same_after_decoding<raft_member_list>(from);
-    expect_same_after_decoding<list_status>(from);
-    expect_same_after_decoding<list_request>(from);
-    expect_same_after_decoding<transfer_request>(from);
-    expect_same_after_decoding<transfer_begin>(from);
-    expect_same_after_decoding<transfer_ack>(from);
-    expect_same_after_decoding<transfer_end>(from);
-    expect_same_after_decoding<transfer_cancel>(from);
-    expect_same_after_decoding<batch_ack>(from);
-    expect_same_after_decoding<ack_request>(from);
-    expect_same_after_decoding<barrier>(from);
-    expect_same_after_decoding<watermark>(from);
-    expect_same_after_decoding<batch_trace>(from);
-    expect_same_after_decoding<members>(from);
-    expect_same_after_decoding<causal_report>(from);
-    expect_same_after_decoding<causal_operations>(from);
-    expect_same_after_decoding<causal_fetch>(from);
-    expect_same_after_decoding<causal_state>(from);
-    expect_same_after_decoding<field_schema>(from);
-    expect_same_after_decoding<commit_query>(from);
-    expect_same_after_decoding<commit_reply>(from);
-    expect_same_after_decoding<conflict_request>(from);
-    expect_same_after_decoding<conflict_reply>(from);
-    expect_same_after_decoding<keyspace_copies>(from);
-    expect_same_after_decoding<keyspace_request>(from);
-    expect_same_after_decoding<keyspace_reply>(from);
-    expect_same_after_decoding<cache_request>(from);
-    expect_same_after_decoding<cache_reply>(from);
-    expect_same_after_decoding<cache_revocation>(from);
-    expect_same_after_decoding<cache_promise>(from);
-    expect_same_after_decoding<client_subscribe>(from);
-    expect_same_after_decoding<client_objects>(from);
-    expect_same_after_decoding<client_ack>(from);
-    expect_same_after_decoding<client_write>(from);
-    expect_same_after_decoding<client_result>(from);
-    expect_same_after_decoding<presence_owners>(from);
-    expect_same_after_decoding<presence_neighbours>(from);
-    expect_same_after_decoding<presence_fetch>(from);
-    expect_same_after_decoding<presence_page>(from);
-    expect_same_after_decoding<state_digest>(from);
-    expect_same_after_decoding<merkle_request>(from);
-    expect_same_after_decoding<merkle_reply>(from);
-    expect_same_after_decoding<object_request>(from);
-    expect_same_after_decoding<object_offer>(from);
-    expect_same_after_decoding<raft_hello>(from);
-    expect_same_after_decoding<raft_survey>(from);
-    expect_same_after_decoding<raft_snapshot>(from);
-    expect_same_after_decoding<raft_snapshot_ack>(from);
+    const auto expect = [&]<class Message>() {
+        // Messages with views cannot be compared. hostile_payload_test compares their encodings.
+        if constexpr (std::equality_comparable<Message>) {
+            expect_same_after_decoding<Message>(from);
+        }
+    };
+    testing::for_each_type<generated_messages>(expect);
+    testing::for_each_type<testing::handwritten_messages>(expect);
 }
 
 BOOST_AUTO_TEST_CASE(default_messages_survive_encoding_and_decoding) {
@@ -135,6 +85,7 @@ BOOST_AUTO_TEST_CASE(a_batch_trace_needs_a_batch_number_and_ids_and_fits_into_th
     batch_trace wrong = longest;
     wrong.state += 'x';
     BOOST_TEST(says(encoding_refusal(errc::limit_exceeded, wrong), "batch_trace.state"));
+    wrong = longest;
     wrong.parent_id = {};
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.parent_id"));
     wrong.trace_id = {};
@@ -270,15 +221,15 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::members) == 128);
     BOOST_TEST(static_cast<int>(frame_kind::object_offer) == 134);
     BOOST_TEST(static_cast<int>(frame_kind::durable_batches) == 136);
-    BOOST_TEST(static_cast<int>(frame_kind::packed) == 135);
+    BOOST_TEST(static_cast<int>(frame_kind::packed) == 8);
     int named = 0;
     for (int number = 0; number < 256; ++number) {
         named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
     BOOST_TEST(static_cast<int>(frame_kind::raft_relay) == 154);
-    BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
-    BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
+    BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 9);
+    BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 10);
     BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
@@ -292,18 +243,14 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
     BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
     BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 170);
-    BOOST_TEST(static_cast<int>(frame_kind::keyspace_reply) == 173);
-    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 176);
+    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 13);
     BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 177);
-    BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
-    BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
     BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
-    BOOST_TEST(static_cast<int>(frame_kind::rpc_value) == 175);
-    BOOST_TEST(named == 81);
+    BOOST_TEST(named == 72);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -322,17 +269,16 @@ BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encod
         for (const listed_conflict& each : reply.conflicts) {
             bytes += each.bytes();
         }
-        BOOST_TEST(encode(reply).payload().size() >= bytes);
-        BOOST_TEST(encode(reply).payload().size() <= bytes + conflict_reply::overhead_bytes);
-        const rpc_reply outer{.id = 1, .body = encode(reply)};
-        BOOST_TEST(encode(outer).payload().size() <= outer.body.payload().size() + rpc_reply::overhead_bytes);
+        BOOST_TEST(encode(reply).size() >= bytes);
+        BOOST_TEST(encode(reply).size() <= bytes + conflict_reply::overhead_bytes);
+        const rpc_reply outer{.id = 1, .body = encode(reply), .method = "a method with a name of 32 bytes"};
+        BOOST_TEST(encode(outer).payload().size() <= outer.body.size() + rpc_reply::overhead_bytes);
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_reply) {
-    std::string key(cache_key_bytes_max, 'k');
-    BOOST_TEST((encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024}).on() ==
-                encode(rpc_request{.body = encode(cache_request{})}).on()));
+BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame) {
+    std::string key(cache_request::key_bytes_max, 'k');
+    (void)encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024});
     key += 'k';
     (void)refusal(errc::limit_exceeded, [&] { (void)encode(cache_request{.key = key}); });
     (void)refusal(errc::malformed_message,

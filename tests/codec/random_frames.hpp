@@ -1,18 +1,21 @@
 // Random numbers, bytes and messages, reproducible from a seed.
 #pragma once
 
-#include <phoenix/codec/detail/messages.hpp>
+#include "read_again.hpp"
 
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <random>
 #include <set>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -115,69 +118,217 @@ public:
         return made;
     }
 
+    /// Returns bytes that stay valid for the next few thousand calls.
+    [[nodiscard]] std::span<const std::byte> view(std::size_t size) {
+        if (viewed_.size() == 4096) {
+            viewed_.pop_front();
+        }
+        return viewed_.emplace_back(bytes(size));
+    }
+
+    /// Gives a random value to a member of a generated message. Lists of numbers and identities ascend.
+    template <class Value>
+    void fill(Value& value) {
+        if constexpr (std::is_same_v<Value, bool>) {
+            value = coin();
+        } else if constexpr (std::is_integral_v<Value>) {
+            value = static_cast<Value>(number());
+        } else if constexpr (std::is_enum_v<Value>) {
+            value = static_cast<Value>(below(static_cast<std::size_t>(last_of(value)) + 1));
+        } else {
+            std::apply([&](auto&... each) { (fill(each), ...); }, members_of(value));
+        }
+    }
+
+    template <class Element>
+    void fill(std::vector<Element>& list) {
+        list.resize(below(5));
+        for (Element& each : list) {
+            fill(each);
+        }
+        if constexpr (std::totally_ordered<Element>) {
+            const std::set<Element> sorted(list.begin(), list.end());
+            list.assign(sorted.begin(), sorted.end());
+        }
+    }
+
+    template <class Value>
+    void fill(std::map<std::uint64_t, Value>& all) {
+        for (std::size_t left = below(3); left > 0; --left) {
+            fill(all[number()]);
+        }
+    }
+
+    template <std::size_t Size>
+    void fill(std::array<std::byte, Size>& value) {
+        value = array<Size>();
+    }
+
+    void fill(std::vector<vector_entry>& value) { value = some_vector(); }
+
+    void fill(std::vector<std::byte>& value) { value = bytes(below(40)); }
+
+    void fill(std::span<const std::byte>& value) { value = view(below(40)); }
+
+    void fill(std::string& value) { value = text(below(20)); }
+
+    void fill(std::string_view& value) { value = coin() ? "phoenix.cache" : ""; }
+
+    void fill(std::chrono::nanoseconds& value) { value = duration(); }
+
+    void fill(std::optional<std::uint64_t>& value) {
+        value = coin() ? std::optional(number()) : std::nullopt;
+    }
+
 private:
     std::mt19937_64 engine_;
+    std::deque<std::vector<std::byte>> viewed_;
 };
 
+// A message needs a mend() only if random members would rarely pass its checks, unless its lists are empty.
+
 template <class Message>
-[[nodiscard]] Message some(random_frames& from);
+void mend(Message& /*message*/, random_frames& /*from*/) {}
 
-template <>
-inline hello some(random_frames& from) {
-    const auto low = static_cast<std::uint16_t>(1 + from.below(9));
-    return {.wire_min = low,
-            .wire_max = static_cast<std::uint16_t>(low + from.below(9)),
-            .cluster = from.text(from.below(30)),
-            .self = from.some_identity(),
-            .wall_us = from.number(),
-            .nonce = from.array<32>(),
-            .features = low - 1U};
+template <class Row, class Key>
+void sort_by(std::vector<Row>& rows, Key Row::* key) {
+    std::ranges::sort(rows, {}, key);
+}
+
+inline void mend(std::vector<data_format>& formats) {
+    sort_by(formats, &data_format::name);
+    for (data_format& each : formats) {
+        each.version |= 1;
+    }
+}
+
+inline void mend(welcome& message, random_frames& /*from*/) {
+    sort_by(message.types, &type_entry::name);
+    mend(message.formats);
+}
+
+inline void mend(members& message, random_frames& from) {
+    sort_by(message.rows, &member::node);
+    mend(message.formats);
+    for (member& row : message.rows) {
+        row.exclusion = member::exclusion_max >> from.below(32);
+        row.uncovered.clear();
+        for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
+            row.uncovered.push_back({{row.node, 100 - life}, from.number()});
+        }
+    }
+}
+
+inline void mend(clock_readings& message, random_frames& /*from*/) {
+    sort_by(message.rows, &clock_reading::node);
+    for (clock_reading& row : message.rows) {
+        row.time_us %= clock_reading::time_us_max;
+        row.restored_us %= clock_reading::time_us_max;
+    }
+}
+
+inline void mend(raft_member_list& message, random_frames& /*from*/) {
+    sort_by(message.rows, &list_row::node);
+}
+
+inline void mend(field_schema& message, random_frames& /*from*/) {
+    sort_by(message.fields, &declared_field::name);
+}
+
+inline void mend(keyspace_copies& message, random_frames& /*from*/) {
+    for (announced_copy& each : message.copies) {
+        each.shard %= std::max(message.shards, 1U);
+    }
+}
+
+inline void mend(presence_page& message, random_frames& from) {
+    message.last = 0;
+    for (presence_change& each : message.changes) {
+        each.version = message.last += 1 + from.below(3);
+    }
+}
+
+inline void mend(object_request& message, random_frames& from) {
+    message.names = from.some_names();
+}
+
+inline void mend(object_copies& message, random_frames& from) {
+    message.offset = message.total = 0;
+    if (message.copies.size() == 1 && from.below(4) != 0) {
+        message.offset = from.below(1000);
+        message.total = message.offset + message.copies.front().state.size() + from.below(1000);
+    } else if (from.coin()) {
+        message.copies.emplace_back();
+    }
+}
+
+inline void mend(rpc_reply& message, random_frames& from);
+
+inline void mend(raft_steps& message, random_frames& from) {
+    message.steps.clear();
+    const auto add = [&](auto& list, raft_kind kind) {
+        list.resize(from.below(4) == 0 ? list.size() : 0);
+        for (std::size_t left = list.size(); left > 0; --left) {
+            raft_step step;
+            from.fill(step);
+            step.kind = kind;
+            message.steps.insert(message.steps.begin() +
+                                     static_cast<std::ptrdiff_t>(from.below(message.steps.size() + 1)),
+                                 step);
+        }
+    };
+    add(message.appends, raft_kind::append_entries);
+    add(message.append_replies, raft_kind::append_entries_reply);
+    add(message.append_refusals, raft_kind::append_entries_refusal);
+    add(message.vote_requests, raft_kind::request_vote);
+    add(message.vote_replies, raft_kind::request_vote_reply);
+    add(message.timeouts, raft_kind::timeout_now);
+    add(message.transfers, raft_kind::transfer_leadership);
+    add(message.changes, raft_kind::change_members);
+    add(message.proposals, raft_kind::propose);
+    add(message.proposal_refusals, raft_kind::propose_refusal);
+    add(message.reads, raft_kind::read_index);
+    add(message.read_replies, raft_kind::read_index_reply);
+    for (append_entries& each : message.appends) {
+        each.timeout_bits %= 32;
+    }
+}
+
+/// Returns a random message that passes its checks.
+template <class Message>
+[[nodiscard]] Message some(random_frames& from) {
+    for (int attempt = 0;; ++attempt) {
+        Message made;
+        from.fill(made);
+        mend(made, from);
+        try {
+            static_cast<void>(encode(made));
+            return made;
+        } catch (const std::system_error& e) {
+            PHOENIX_ASSERT(attempt < 2000, "the message needs a mend()", std::string_view(e.what()));
+        }
+    }
 }
 
 template <>
-inline proof some(random_frames& from) {
-    return {from.array<32>()};
-}
-
-template <>
-inline welcome some(random_frames& from) {
-    std::map<std::string, std::uint64_t> types;
-    for (std::size_t left = from.below(6); left > 0; --left) {
-        types[from.text(1 + from.below(10))] = from.number();
+inline merkle_request some(random_frames& from) {
+    merkle_request made{from.number(), static_cast<merkle_query>(from.below(4))};
+    const bool wants_children = made.query == merkle_query::children;
+    made.bits = static_cast<std::uint8_t>(wants_children ? 4 + 4 * from.below(14) : 3 + from.below(58));
+    made.hash_bytes = static_cast<std::uint8_t>(wants_children ? 1 + from.below(32) : 0);
+    for (std::uint64_t prefix = from.below(4); prefix < 8;
+         prefix += made.query == merkle_query::end ? 8 : 1 + from.below(4)) {
+        made.prefixes.push_back(prefix);
+        if (made.query == merkle_query::sketch) {
+            made.capacities.push_back(static_cast<std::uint8_t>(from.below(21)));
+            std::ranges::generate_n(std::back_inserter(made.power_sums), 2 * made.capacities.back() + 1,
+                                    [&] { return from.some_hash(); });
+        } else if (made.query == merkle_query::list && from.coin()) {
+            made.names.push_back((prefix << (name_bits - made.bits)) + 1);
+            made.states.push_back(from.some_hash());
+        }
     }
-    welcome made{.software = from.text(from.below(20)),
-                 .features = from.number(),
-                 .frame_bytes_max = static_cast<std::uint32_t>(1024 + from.below(1 << 20)),
-                 .window_bytes = (1 << 21) + from.number() / 2,
-                 .types = {},
-                 .entries_max = static_cast<std::uint32_t>(from.number()),
-                 .key_bytes_max = static_cast<std::uint32_t>(from.number()),
-                 .object_bytes_max = from.number()};
-    for (const auto& [name, fingerprint] : types) {
-        made.types.push_back({name, fingerprint});
-        made.type_ids.push_back(fingerprint);
-    }
-    std::ranges::sort(made.type_ids);
-    const auto repeated = std::ranges::unique(made.type_ids);
-    made.type_ids.erase(repeated.begin(), repeated.end());
-    made.compressions = static_cast<std::uint32_t>(from.number());
-    made.compression_window_bytes = static_cast<std::uint32_t>(4096 + from.below(1 << 20));
     return made;
-}
-
-template <>
-inline bye some(random_frames& from) {
-    return {static_cast<std::uint16_t>(from.number()), from.text(from.below(50)), from.number()};
-}
-
-template <>
-inline ping some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline pong some(random_frames& from) {
-    return {from.number()};
 }
 
 template <>
@@ -202,286 +353,6 @@ inline ack some(random_frames& from) {
     for (const auto& [about, each] : peers) {
         made.peers.push_back(each);
     }
-    return made;
-}
-
-template <>
-inline behind some(random_frames& from) {
-    return {from.some_vector()};
-}
-
-template <>
-inline durable_batches some(random_frames& from) {
-    return {from.some_vector()};
-}
-
-template <>
-inline batch_subscription some(random_frames& from) {
-    batch_subscription made{.origins = {}, .cancels = from.below(2) == 0};
-    for (const vector_entry& each : from.some_vector()) {
-        made.origins.push_back(each.origin);
-    }
-    return made;
-}
-
-template <>
-inline sync_request some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline clock_readings some(random_frames& from) {
-    clock_readings made{from.number(), from.number()};
-    for (std::uint64_t node = 1 + from.below(9); node < 8; node += 1 + from.below(3)) {
-        made.rows.push_back(
-            {node, from.number() % clock_reading::time_us_max, from.number() % clock_reading::time_us_max,
-             static_cast<std::uint32_t>(from.number()), static_cast<std::uint16_t>(from.number()),
-             static_cast<clock_standing>(from.below(4))});
-    }
-    return made;
-}
-
-template <>
-inline barrier some(random_frames& from) {
-    return {from.some_identity(), from.number(), from.number(),     from.some_vector(),
-            from.number(),        from.number(), from.some_types(), from.number()};
-}
-
-[[nodiscard]] inline list_row some_list_row(random_frames& from, std::uint64_t node) {
-    return {node,        from.number(), from.number(), from.text(from.below(20)),
-            from.coin(), from.coin(),   from.coin()};
-}
-
-template <>
-inline raft_member_list some(random_frames& from) {
-    raft_member_list made{from.number(), from.number(), from.number()};
-    for (std::uint64_t node = 1 + from.below(10); node < 8; node += 1 + from.below(3)) {
-        made.rows.push_back(some_list_row(from, node));
-    }
-    return made;
-}
-
-template <>
-inline list_status some(random_frames& from) {
-    return {from.number(), from.number(), from.coin(), from.coin()};
-}
-
-template <>
-inline list_request some(random_frames& from) {
-    list_request made{from.number(), some_list_row(from, from.number() | 1), from.coin()};
-    made.row.disks = from.number();
-    return made;
-}
-
-template <>
-inline watermark some(random_frames& from) {
-    return {from.some_vector(), from.below(2) == 0, from.below(2) == 0};
-}
-
-template <>
-inline batch_trace some(random_frames& from) {
-    batch_trace made{from.some_identity(), from.number() | 1, from.array<16>(), from.array<8>()};
-    made.trace_id.back() |= std::byte{1};
-    made.parent_id.back() |= std::byte{1};
-    made.flags = static_cast<std::uint8_t>(from.number());
-    made.state = from.coin() ? "" : from.text(1 + from.below(8)) + "=" + from.text(from.below(300));
-    return made;
-}
-
-template <>
-inline field_schema some(random_frames& from) {
-    field_schema made;
-    std::string name;
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        name += from.text(1 + from.below(8));
-        made.fields.push_back({name, from.text(from.below(20)), from.text(from.below(20))});
-    }
-    return made;
-}
-
-template <>
-inline commit_query some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline commit_reply some(random_frames& from) {
-    return {from.number(), from.coin()};
-}
-
-template <>
-inline conflict_request some(random_frames& from) {
-    return {static_cast<conflict_action>(from.below(2)), from.text(from.below(20)), from.text(from.below(20)),
-            from.number(), static_cast<std::uint32_t>(from.number())};
-}
-
-template <>
-inline conflict_reply some(random_frames& from) {
-    conflict_reply made{{}, from.number()};
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.conflicts.push_back(
-            {from.text(from.below(20)), from.text(from.below(20)), from.number(), from.text(from.below(20))});
-        for (std::size_t writes = from.below(4); writes > 0; --writes) {
-            made.conflicts.back().writes.push_back(
-                {from.number(), from.some_stamp(), from.text(from.below(20))});
-        }
-    }
-    return made;
-}
-
-template <>
-inline keyspace_copies some(random_frames& from) {
-    keyspace_copies made{from.number(),
-                         static_cast<std::uint32_t>(1 + from.below(4096)),
-                         static_cast<std::uint32_t>(from.below(9)),
-                         from.number(),
-                         {},
-                         from.coin()};
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.copies.push_back({static_cast<std::uint32_t>(from.below(made.shards)),
-                               static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),
-                               from.number(), from.number()});
-        made.copies.back().has_disk_trouble = made.copies.back().offer % 2 != 0;
-        made.copies.back().is_cut_off = made.copies.back().offer % 3 == 1;
-    }
-    return made;
-}
-
-template <>
-inline keyspace_request some(random_frames& from) {
-    return {from.number(),
-            static_cast<keyspace_action>(from.below(11)),
-            from.number(),
-            from.text(from.below(20)),
-            from.bytes(from.below(40)),
-            static_cast<std::uint32_t>(from.below(9)),
-            from.below(2) == 0,
-            static_cast<std::uint32_t>(from.below(4096)),
-            from.text(from.below(20)),
-            from.below(2) == 0 ? std::optional<std::uint64_t>(from.below(3)) : std::nullopt,
-            from.number(),
-            from.number(),
-            from.text(from.below(20)),
-            from.text(from.below(20))};
-}
-
-template <>
-inline keyspace_reply some(random_frames& from) {
-    return {static_cast<reply_status>(from.below(5)),
-            from.some_types(),
-            from.some_types(),
-            from.bytes(from.below(40)),
-            from.text(from.below(20)),
-            static_cast<std::uint8_t>(from.below(12)),
-            from.text(from.below(20)),
-            from.number()};
-}
-
-template <>
-inline cache_request some(random_frames& from) {
-    return {static_cast<cache_action>(from.below(4)),
-            from.text(from.below(20)),
-            from.bytes(from.below(40)),
-            from.number(),
-            from.duration(),
-            from.duration()};
-}
-
-template <>
-inline cache_reply some(random_frames& from) {
-    return {static_cast<cache_outcome>(from.below(5)), from.number(), from.bytes(from.below(40)),
-            from.duration(), from.duration()};
-}
-
-template <>
-inline cache_revocation some(random_frames& from) {
-    return {from.number(), from.coin(), from.text(from.below(20))};
-}
-
-template <>
-inline cache_promise some(random_frames& from) {
-    return {static_cast<promise_step>(from.below(3)), from.number(), from.duration()};
-}
-
-template <>
-inline client_subscribe some(random_frames& from) {
-    client_subscribe made{from.coin(), from.text(from.below(4))};
-    for (std::size_t left = made.keyspace.size(); left > 0; --left) {
-        std::vector<std::string>& selection = from.coin() ? made.keys : made.prefixes;
-        selection.push_back(from.text(from.below(20)));
-    }
-    return made;
-}
-
-template <>
-inline client_objects some(random_frames& from) {
-    client_objects made{from.number(), from.coin()};
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.entries.push_back({static_cast<copy_action>(from.below(5)), from.number(),
-                                from.text(from.below(20)), from.bytes(from.below(40))});
-        made.remaining = from.below(3);
-    }
-    return made;
-}
-
-template <>
-inline client_ack some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline client_write some(random_frames& from) {
-    return {from.number(),
-            from.number(),
-            from.text(from.below(20)),
-            static_cast<client_action>(from.below(4)),
-            from.bytes(from.below(40)),
-            from.number() / 4,
-            static_cast<client_level>(from.below(5)),
-            static_cast<std::uint32_t>(from.number()),
-            from.coin(),
-            static_cast<std::uint32_t>(from.number())};
-}
-
-template <>
-inline client_result some(random_frames& from) {
-    return {from.number(), static_cast<client_outcome>(from.below(5)), from.text(from.below(40))};
-}
-
-template <>
-inline presence_owners some(random_frames& from) {
-    presence_owners made;
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.rows.push_back({from.some_identity(), from.number(), from.number(), from.number(), from.number(),
-                             static_cast<std::uint32_t>(from.number()),
-                             static_cast<std::uint32_t>(from.below(2))});
-    }
-    return made;
-}
-
-template <>
-inline presence_neighbours some(random_frames& from) {
-    presence_neighbours made;
-    for (const vector_entry& each : from.some_vector()) {
-        made.processes.push_back(each.origin);
-    }
-    return made;
-}
-
-template <>
-inline presence_fetch some(random_frames& from) {
-    return {from.some_identity(), from.number(), from.number(), from.number(), from.number()};
-}
-
-template <>
-inline presence_page some(random_frames& from) {
-    presence_page made{from.some_identity(), from.number(), from.below(1000), 0, from.coin()};
-    for (std::size_t left = from.below(4); left > 0; --left) {
-        made.last += 1 + from.below(3);
-        const std::size_t room = from.below(4);
-        made.changes.push_back({made.last, from.number(), from.text(room), from.bytes(room * from.below(9))});
-    }
-    made.latest = made.last + from.below(3);
     return made;
 }
 
@@ -514,209 +385,21 @@ inline causal_state some(random_frames& from) {
 }
 
 template <>
-inline transfer_request some(random_frames& from) {
-    return {from.number(), from.some_identity(), from.number()};
+inline batch_part some(random_frames& from) {
+    const auto bytes = from.view(1 + from.below(100));
+    const std::uint64_t offset = from.below(1000);
+    return {
+        from.some_head(),
+        {from.number(), from.view(from.below(20)), offset, offset + bytes.size() + from.below(1000), bytes}};
 }
 
 template <>
-inline transfer_begin some(random_frames& from) {
-    return {from.number(), from.some_vector(), from.some_stamp(), from.number()};
+inline transfer_part some(random_frames& from) {
+    return {from.number(), some<batch_part>(from).part, from.number(), from.number(), from.coin()};
 }
 
-template <>
-inline transfer_ack some(random_frames& from) {
-    return {from.number(), from.number()};
-}
-
-template <>
-inline transfer_end some(random_frames& from) {
-    return {from.number(), from.number(), from.number(), from.number(), from.some_types()};
-}
-
-template <>
-inline transfer_cancel some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline batch_ack some(random_frames& from) {
-    return {from.number()};
-}
-
-template <>
-inline ack_request some(random_frames& /*from*/) {
-    return {};
-}
-
-template <>
-inline members some(random_frames& from) {
-    std::map<std::uint64_t, member> rows;
-    for (std::size_t left = from.below(5); left > 0; --left) {
-        const std::uint64_t node = 1 + from.number() / 2;
-        rows[node] = {.node = node,
-                      .incarnation = from.number(),
-                      .listing = from.number(),
-                      .object_bytes_max = from.number(),
-                      .frame_bytes_max = static_cast<std::uint32_t>(from.number()),
-                      .entries_max = static_cast<std::uint32_t>(from.number()),
-                      .key_bytes_max = static_cast<std::uint32_t>(from.number()),
-                      .types = from.some_types(),
-                      .skipped = from.some_types(),
-                      .is_dismissed = from.below(2) == 0};
-        if (from.coin()) {
-            rows[node].exclusion = member::exclusion_max >> from.below(31);
-            rows[node].caught_up = rows[node].exclusion + 1;
-            rows[node].marks = from.some_types();
-            rows[node].zone = {rows[node].incarnation, node};
-            rows[node].first_incarnation = rows[node].incarnation;
-        }
-        for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
-            rows[node].uncovered.push_back({{node, 100 - life}, from.number()});
-        }
-    }
-    members made;
-    for (std::uint32_t version = 1; from.coin(); ++version) {
-        made.formats.push_back({"type flags", version, std::string(from.below(9), 'x'),
-                                static_cast<format_stage>(from.below(4))});
-    }
-    for (const auto& [node, row] : rows) {
-        made.rows.push_back(row);
-    }
-    return made;
-}
-
-template <>
-inline state_digest some(random_frames& from) {
-    state_digest made{from.number(),      from.number(), from.number(), {},
-                      from.some_vector(), from.coin(),   from.coin(),   from.coin()};
-    std::ranges::generate(made.root, [&] { return static_cast<std::byte>(from.number()); });
-    return made;
-}
-
-template <>
-inline merkle_request some(random_frames& from) {
-    merkle_request made{from.number(), static_cast<merkle_query>(from.below(4))};
-    const bool wants_children = made.query == merkle_query::children;
-    made.bits = static_cast<std::uint8_t>(wants_children ? 4 + 4 * from.below(14) : 3 + from.below(58));
-    made.hash_bytes = static_cast<std::uint8_t>(wants_children ? 1 + from.below(32) : 0);
-    for (std::uint64_t prefix = from.below(4); prefix < 8;
-         prefix += made.query == merkle_query::end ? 8 : 1 + from.below(4)) {
-        made.prefixes.push_back(prefix);
-        if (made.query == merkle_query::sketch) {
-            made.capacities.push_back(static_cast<std::uint8_t>(from.below(21)));
-            std::ranges::generate_n(std::back_inserter(made.power_sums), 2 * made.capacities.back() + 1,
-                                    [&] { return from.some_hash(); });
-        } else if (made.query == merkle_query::list && from.coin()) {
-            made.names.push_back((prefix << (name_bits - made.bits)) + 1);
-            made.states.push_back(from.some_hash());
-        }
-    }
-    return made;
-}
-
-template <>
-inline merkle_reply some(random_frames& from) {
-    merkle_reply made{.request = from.number(), .names = from.some_names()};
-    made.overflowed = from.some_types();
-    made.hashes.resize(48 * from.below(3));
-    std::ranges::generate(made.hashes, [&] { return static_cast<std::byte>(from.number()); });
-    made.left_out = static_cast<std::uint32_t>(from.below(3));
-    return made;
-}
-
-template <>
-inline object_request some(random_frames& from) {
-    object_request made{
-        .request = from.number(), .names = from.some_names(), .digests = {}, .offset = from.number()};
-    made.names.push_back(1 + from.some_hash() / 2);
-    for (std::size_t left = made.names.size(); left > 0; --left) {
-        made.digests.push_back(from.bytes(from.below(10)));
-    }
-    return made;
-}
-
-template <>
-inline object_offer some(random_frames& from) {
-    object_offer made{from.some_names(), {}};
-    made.is_busy = made.names.size() % 2 == 1;
-    if (from.coin()) {
-        std::ranges::generate_n(std::back_inserter(made.correct),
-                                static_cast<std::ptrdiff_t>(made.names.size()),
-                                [&] { return from.some_hash(); });
-    }
-    return made;
-}
-
-template <>
-inline raft_hello some(random_frames& from) {
-    return {from.number(), static_cast<std::uint8_t>(from.below(256)), from.number(), from.coin(),
-            from.coin()};
-}
-
-template <>
-inline raft_survey some(random_frames& from) {
-    return {from.number(), from.number(), from.number(), from.number(), from.number(), from.number(),
-            from.number(), from.coin(),   from.coin(),   from.coin(),   from.coin()};
-}
-
-[[nodiscard]] inline frame some_raft_steps(random_frames& from) {
-    const std::vector<std::byte> bytes = from.bytes(30);
-    raft_steps made;
-    for (std::size_t left = 1 + from.below(4); left > 0; --left) {
-        raft_step next{.group = from.number(), .to_disk = from.number(), .term = from.number()};
-        next.kind = static_cast<raft_kind>(1 + from.below(11));
-        next.entries = static_cast<std::uint32_t>(from.below(3));
-        made.steps.push_back(next);
-        for (std::uint32_t count = next.entries; count > 0; --count) {
-            made.entries.push_back(
-                {from.number(), from.number(), 16, std::span(bytes).first(from.below(bytes.size() + 1))});
-        }
-    }
-    return encode(made);
-}
-
-template <>
-inline raft_snapshot some(random_frames& from) {
-    raft_snapshot made{.group = from.number(),
-                       .from_disk = from.number(),
-                       .to_disk = from.number(),
-                       .session = from.number()};
-    made.data = from.bytes(50);
-    made.offset = from.below(1000);
-    made.index = from.number();
-    return made;
-}
-
-template <>
-inline raft_snapshot_ack some(random_frames& from) {
-    return {from.number(), from.number(), from.number(), from.number()};
-}
-
-[[nodiscard]] inline frame some_raft_relay(random_frames& from) {
-    const std::vector<std::byte> bytes = from.bytes(50);
-    const std::uint64_t sender = from.number();
-    return encode(
-        raft_relay{sender, sender + 1, static_cast<relay_action>(1 + from.below(5)), from.number(), bytes});
-}
-
-[[nodiscard]] inline frame some_copies(random_frames& from) {
-    const std::vector<std::byte> bytes = from.bytes(30);
-    const std::span<const std::byte> all = bytes;
-    object_copies made{.request = from.number()};
-    if (from.coin()) {
-        const std::uint64_t offset = from.below(1000);
-        made.copies.push_back({1 + from.number() / 2, all.first(from.below(5)), all, from.some_hash()});
-        made.offset = offset;
-        made.total = offset + all.size() + from.below(1000);
-        made.is_sliced = offset % 2 == 1;
-        return encode(made);
-    }
-    for (std::size_t left = 1 + from.below(4); left > 0; --left) {
-        made.copies.push_back(
-            {1 + from.number() / 2, all.first(from.below(5)), all.first(from.below(30)), from.some_hash()});
-    }
-    made.copies.emplace_back();
-    return encode(made);
+inline void mend(rpc_reply& message, random_frames& from) {
+    message.body = from.coin() ? encode(some<cache_reply>(from)) : rpc_body();
 }
 
 [[nodiscard]] inline frame some_batch(random_frames& from, std::size_t most_entries) {
@@ -727,158 +410,31 @@ inline raft_snapshot_ack some(random_frames& from) {
     return from.coin() ? writer.finish(from.some_head()) : writer.finish(from.number(), from.number());
 }
 
-[[nodiscard]] inline frame some_part(random_frames& from) {
-    const auto key = from.bytes(from.below(20));
-    const auto bytes = from.bytes(1 + from.below(100));
-    const std::uint64_t offset = from.below(1000);
-    const object_part part{from.number(), key, offset, offset + bytes.size() + from.below(1000), bytes};
-    return from.coin()
-               ? encode(batch_part{from.some_head(), part})
-               : encode(transfer_part{from.number(), part, from.number(), offset / 2, offset % 2 == 0});
+template <class Message>
+[[nodiscard]] frame some_frame_with(random_frames& from) {
+    if constexpr (has_kind<Message>) {
+        return encode(some<Message>(from));
+    } else {
+        return encode(rpc_request{from.number(), from.text(from.below(20)), from.duration(),
+                                  encode(some<Message>(from))});
+    }
 }
 
+/// Returns a frame with any message. One without a kind is the body of a request.
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(67)) {
-    case 0:
-        return encode(some<hello>(from));
-    case 1:
-        return encode(some<proof>(from));
-    case 2:
-        return encode(some<welcome>(from));
-    case 3:
-        return encode(some<bye>(from));
-    case 4:
-        return encode(some<ping>(from));
-    case 5:
-        return from.coin() ? encode(some<pong>(from)) : encode(fragment{from.bytes(from.below(100))});
-    case 6:
-        return encode(some<ack>(from));
-    case 7:
-        return encode(some<behind>(from));
-    case 8:
-        return encode(some<transfer_request>(from));
-    case 9:
-        return encode(some<transfer_begin>(from));
-    case 10:
-        return encode(some<transfer_ack>(from));
-    case 11:
-        return encode(some<transfer_end>(from));
-    case 12:
-        return encode(some<transfer_cancel>(from));
-    case 13:
-        return encode(some<batch_ack>(from));
-    case 14:
-        return encode(some<members>(from));
-    case 15:
-        return some_part(from);
-    case 16:
-        return encode(some<state_digest>(from));
-    case 17:
-        return encode(some<merkle_request>(from));
-    case 18:
-        return encode(some<merkle_reply>(from));
-    case 19:
-        return encode(some<object_request>(from));
-    case 20:
-        return some_copies(from);
-    case 21:
-        return encode(some<object_offer>(from));
-    case 22:
-        return encode(some<durable_batches>(from));
-    case 23:
-        return from.coin() ? encode(some<raft_hello>(from)) : encode(some<raft_survey>(from));
-    case 24:
-        return some_raft_steps(from);
-    case 25:
-        return encode(some<raft_snapshot>(from));
-    case 26:
-        return from.coin() ? encode(some<raft_snapshot_ack>(from)) : some_raft_relay(from);
-    case 27:
-        return encode(some<ack_request>(from));
-    case 28:
-        return encode(some<barrier>(from));
-    case 29:
-        return encode(some<watermark>(from));
-    case 30:
-        return encode(some<batch_trace>(from));
-    case 31:
-        return encode(some<causal_report>(from));
-    case 32:
-        return encode(some<causal_operations>(from));
-    case 33:
-        return encode(some<causal_fetch>(from));
-    case 34:
-        return encode(some<causal_state>(from));
-    case 35:
-        return encode(some<sync_request>(from));
-    case 36:
-        return encode(some<keyspace_copies>(from));
-    case 37:
-        return encode(some<keyspace_request>(from));
-    case 38:
-        return encode(some<keyspace_reply>(from));
-    case 39:
-        return encode(some<raft_member_list>(from));
-    case 40:
-        return encode(some<list_status>(from));
-    case 41:
-        return encode(some<list_request>(from));
-    case 42:
-        return encode(some<presence_owners>(from));
-    case 43:
-        return encode(some<presence_neighbours>(from));
-    case 44:
-        return encode(some<presence_fetch>(from));
-    case 45:
-        return encode(some<presence_page>(from));
-    case 46:
-        return encode(some<field_schema>(from));
-    case 47:
-        return encode(some<commit_query>(from));
-    case 48:
-        return encode(some<commit_reply>(from));
-    case 49:
-        return encode(some<conflict_request>(from));
-    case 50:
-        return encode(some<conflict_reply>(from));
-    case 51:
-        return encode(some<cache_request>(from));
-    case 52:
-        return encode(some<cache_reply>(from));
-    case 53:
-        return encode(some<cache_revocation>(from));
-    case 54:
-        return encode(some<cache_promise>(from));
-    case 55:
-        return encode(some<clock_readings>(from));
-    case 56:
-        return encode(some<client_subscribe>(from));
-    case 57:
-        return encode(some<client_objects>(from));
-    case 58:
-        return encode(some<client_ack>(from));
-    case 59:
-        return encode(some<client_write>(from));
-    case 60:
-        return encode(some<client_result>(from));
-    case 61:
-        return encode(rpc_request{from.number(), from.text(from.below(20)), from.duration(),
-                                  encode(some<cache_request>(from))});
-    case 62:
-        return encode(from.coin()
-                          ? rpc_reply{.id = from.number(), .body = encode(some<cache_reply>(from))}
-                          : rpc_reply{from.number(), rpc_outcome::rejected, 3, from.text(from.below(20))});
-    case 63:
-        return encode(rpc_cancel{from.number()});
-    case 64:
-        return encode(rpc_value{from.bytes(from.below(40))});
-    case 65:
-        return encode(publication{{from.some_identity(), from.some_identity(), 9, from.below(9),
-                                   from.number(), from.number(), 1, 5, 45},
-                                  from.bytes(from.below(40))});
-    default:
-        return some_batch(from, 20);
-    }
+    using maker = frame (*)(random_frames&);
+    static const std::vector<maker> makers = [] {
+        std::vector<maker> all{[](random_frames& source) {
+            return some_batch(source, 20);
+        }};
+        const auto add = [&]<class Message>() {
+            all.push_back(&some_frame_with<Message>);
+        };
+        for_each_type<generated_messages>(add);
+        for_each_type<handwritten_messages>(add);
+        return all;
+    }();
+    return makers[from.below(makers.size())](from);
 }
 
 } // namespace phoenix::codec::testing

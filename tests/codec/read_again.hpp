@@ -1,10 +1,15 @@
 // Decodes a payload of any kind and encodes the message again.
 #pragma once
 
+#include <phoenix/codec/detail/generated/message_list.hpp>
 #include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/codec/detail/reflection.hpp>
+#include <phoenix/codec/error.hpp>
 
 #include <cstddef>
+#include <optional>
 #include <span>
+#include <tuple>
 
 namespace phoenix::codec::testing {
 
@@ -14,178 +19,75 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     }
 }
 
+/// The messages that are not generated, but have a struct and encode() like those.
+using handwritten_messages =
+    std::tuple<ack, batch_part, transfer_part, causal_report, causal_operations, causal_fetch, causal_state>;
+
+template <class Message>
+concept has_kind = requires { Message::kind; };
+
+/// Calls `visit<Message>()` for each type in a tuple.
+template <class Messages, class Visit>
+void for_each_type(const Visit& visit) {
+    [&]<class... Message>(std::tuple<Message...>* /*types*/) {
+        (visit.template operator()<Message>(), ...);
+    }(static_cast<Messages*>(nullptr));
+}
+
+/// Decodes the body of a call as each message that can be one, and checks that accepted bodies survive a round trip.
+inline void read_body_again(const rpc_body& body, const limits& reading, const limits& writing) {
+    for_each_type<generated_messages>([&]<class Message>() {
+        if constexpr (!has_kind<Message>) {
+            std::optional<Message> first;
+            try {
+                first = decode<Message>(body, reading);
+            } catch (const std::system_error& e) {
+                PHOENIX_ASSERT(e.code() == errc::malformed_message || e.code() == errc::limit_exceeded,
+                               "a body is refused as malformed or too large");
+                return;
+            }
+            const rpc_body again = encode(*first, writing);
+            PHOENIX_ASSERT(encode(decode<Message>(again, writing), writing) == again,
+                           "a body survives a round trip");
+        }
+    });
+}
+
 /// Decodes with the limits `reading`, and encodes with the limits `writing`. The new encoding can be larger than
 /// `payload`: several lists in a payload may share the same bytes, but the encoder writes each list separately.
 [[nodiscard]] inline frame read_again(frame_kind kind, std::span<const std::byte> payload,
                                       const limits& reading, const limits& writing) {
-    switch (kind) {
-    case frame_kind::hello:
-        return encode(decode<hello>(payload, reading), writing);
-    case frame_kind::proof:
-        return encode(decode<proof>(payload, reading), writing);
-    case frame_kind::welcome:
-        return encode(decode<welcome>(payload, reading), writing);
-    case frame_kind::bye:
-        return encode(decode<bye>(payload, reading), writing);
-    case frame_kind::ping:
-        return encode(decode<ping>(payload, reading), writing);
-    case frame_kind::pong:
-        return encode(decode<pong>(payload, reading), writing);
-    case frame_kind::fragment:
-        return encode(decode<fragment>(payload, reading), writing);
-    case frame_kind::ack:
-        return encode(decode<ack>(payload, reading), writing);
-    case frame_kind::batch: {
+    frame again;
+    const auto read_as = [&]<class Message>() {
+        if constexpr (has_kind<Message>) {
+            if (kind == Message::kind) {
+                const auto message = decode<Message>(payload, reading);
+                again = encode(message, writing);
+                if constexpr (requires { message.body; }) {
+                    read_body_again(message.body, reading, {.frame_bytes_max = 16 * 1024 * 1024});
+                }
+            }
+        }
+    };
+    for_each_type<generated_messages>(read_as);
+    for_each_type<handwritten_messages>(read_as);
+    entries_writer writer(writing);
+    if (kind == frame_kind::batch) {
         const batch_view batch = batch_view::read(payload, reading);
-        entries_writer writer(writing);
         copy_entries(writer, batch.entries());
         return writer.finish(batch.head());
     }
-    case frame_kind::batch_part:
-        return encode(decode<batch_part>(payload, reading), writing);
-    case frame_kind::durable_batches:
-        return encode(decode<durable_batches>(payload, reading), writing);
-    case frame_kind::clock_readings:
-        return encode(decode<clock_readings>(payload, reading), writing);
-    case frame_kind::sync_request:
-        return encode(decode<sync_request>(payload, reading), writing);
-    case frame_kind::raft_member_list:
-        return encode(decode<raft_member_list>(payload, reading), writing);
-    case frame_kind::list_status:
-        return encode(decode<list_status>(payload, reading), writing);
-    case frame_kind::list_request:
-        return encode(decode<list_request>(payload, reading), writing);
-    case frame_kind::barrier:
-        return encode(decode<barrier>(payload, reading), writing);
-    case frame_kind::watermark:
-        return encode(decode<watermark>(payload, reading), writing);
-    case frame_kind::batch_trace:
-        return encode(decode<batch_trace>(payload, reading), writing);
-    case frame_kind::field_schema:
-        return encode(decode<field_schema>(payload, reading), writing);
-    case frame_kind::rpc_request:
-        return encode(decode<rpc_request>(payload, reading), writing);
-    case frame_kind::rpc_reply:
-        return encode(decode<rpc_reply>(payload, reading), writing);
-    case frame_kind::rpc_cancel:
-        return encode(decode<rpc_cancel>(payload, reading), writing);
-    case frame_kind::rpc_value:
-        return encode(decode<rpc_value>(payload, reading), writing);
-    case frame_kind::commit_query:
-        return encode(decode<commit_query>(payload, reading), writing);
-    case frame_kind::commit_reply:
-        return encode(decode<commit_reply>(payload, reading), writing);
-    case frame_kind::conflict_request:
-        return encode(decode<conflict_request>(payload, reading), writing);
-    case frame_kind::conflict_reply:
-        return encode(decode<conflict_reply>(payload, reading), writing);
-    case frame_kind::keyspace_copies:
-        return encode(decode<keyspace_copies>(payload, reading), writing);
-    case frame_kind::keyspace_request:
-        return encode(decode<keyspace_request>(payload, reading), writing);
-    case frame_kind::keyspace_reply:
-        return encode(decode<keyspace_reply>(payload, reading), writing);
-    case frame_kind::cache_request:
-        return encode(decode<cache_request>(payload, reading), writing);
-    case frame_kind::cache_reply:
-        return encode(decode<cache_reply>(payload, reading), writing);
-    case frame_kind::cache_revocation:
-        return encode(decode<cache_revocation>(payload, reading), writing);
-    case frame_kind::cache_promise:
-        return encode(decode<cache_promise>(payload, reading), writing);
-    case frame_kind::client_subscribe:
-        return encode(decode<client_subscribe>(payload, reading), writing);
-    case frame_kind::client_objects:
-        return encode(decode<client_objects>(payload, reading), writing);
-    case frame_kind::client_ack:
-        return encode(decode<client_ack>(payload, reading), writing);
-    case frame_kind::client_write:
-        return encode(decode<client_write>(payload, reading), writing);
-    case frame_kind::client_result:
-        return encode(decode<client_result>(payload, reading), writing);
-    case frame_kind::publication:
-        return encode(decode<publication>(payload, reading), writing);
-    case frame_kind::presence_owners:
-        return encode(decode<presence_owners>(payload, reading), writing);
-    case frame_kind::presence_neighbours:
-        return encode(decode<presence_neighbours>(payload, reading), writing);
-    case frame_kind::presence_fetch:
-        return encode(decode<presence_fetch>(payload, reading), writing);
-    case frame_kind::presence_page:
-        return encode(decode<presence_page>(payload, reading), writing);
-    case frame_kind::causal_report:
-        return encode(decode<causal_report>(payload, reading), writing);
-    case frame_kind::causal_operations:
-        return encode(decode<causal_operations>(payload, reading), writing);
-    case frame_kind::causal_fetch:
-        return encode(decode<causal_fetch>(payload, reading), writing);
-    case frame_kind::causal_state:
-        return encode(decode<causal_state>(payload, reading), writing);
-    case frame_kind::behind:
-        return encode(decode<behind>(payload, reading), writing);
-    case frame_kind::transfer_request:
-        return encode(decode<transfer_request>(payload, reading), writing);
-    case frame_kind::transfer_begin:
-        return encode(decode<transfer_begin>(payload, reading), writing);
-    case frame_kind::transfer_objects: {
+    if (kind == frame_kind::transfer_objects) {
         const auto objects = transfer_objects_view::read(payload, reading);
-        entries_writer writer(writing);
         copy_entries(writer, objects.entries());
         return writer.finish(objects.transfer(), objects.sequence());
     }
-    case frame_kind::transfer_part:
-        return encode(decode<transfer_part>(payload, reading), writing);
-    case frame_kind::transfer_ack:
-        return encode(decode<transfer_ack>(payload, reading), writing);
-    case frame_kind::transfer_end:
-        return encode(decode<transfer_end>(payload, reading), writing);
-    case frame_kind::transfer_cancel:
-        return encode(decode<transfer_cancel>(payload, reading), writing);
-    case frame_kind::ack_request:
-        return encode(decode<ack_request>(payload, reading), writing);
-    case frame_kind::batch_subscription:
-        return encode(decode<batch_subscription>(payload, reading), writing);
-    case frame_kind::batch_ack:
-        return encode(decode<batch_ack>(payload, reading), writing);
-    case frame_kind::members:
-        return encode(decode<members>(payload, reading), writing);
-    case frame_kind::state_digest:
-        return encode(decode<state_digest>(payload, reading), writing);
-    case frame_kind::merkle_request:
-        return encode(decode<merkle_request>(payload, reading), writing);
-    case frame_kind::merkle_reply:
-        return encode(decode<merkle_reply>(payload, reading), writing);
-    case frame_kind::object_request:
-        return encode(decode<object_request>(payload, reading), writing);
-    case frame_kind::object_copies:
-        return encode(decode<object_copies>(payload, reading), writing);
-    case frame_kind::raft_relay:
-        return encode(decode<raft_relay>(payload, reading), writing);
-    case frame_kind::raft_survey:
-        return encode(decode<raft_survey>(payload, reading), writing);
-    case frame_kind::raft_hello:
-        return encode(decode<raft_hello>(payload, reading), writing);
-    case frame_kind::raft_steps:
-        return encode(decode<raft_steps>(payload, reading), writing);
-    case frame_kind::raft_snapshot:
-        return encode(decode<raft_snapshot>(payload, reading), writing);
-    case frame_kind::raft_snapshot_ack:
-        return encode(decode<raft_snapshot_ack>(payload, reading), writing);
-    case frame_kind::object_offer:
-        return encode(decode<object_offer>(payload, reading), writing);
-    case frame_kind::keyspace_frames:
+    if (kind == frame_kind::keyspace_frames) {
         static_cast<void>(read_envelope(payload, reading));
-        break;
-    case frame_kind::short_envelope:
-    case frame_kind::packed:
-    case frame_kind::packed_batch:
-    case frame_kind::packed_objects:
-    case frame_kind::short_batch:
-    case frame_kind::short_ack:
-    case frame_kind::compact_ack:
-        break;
+    } else {
+        PHOENIX_ASSERT(again.empty() != has_table(kind), "each table has a decoder here", kind);
     }
-    return frame::of(kind, lane::control, payload, writing);
+    return again.empty() ? frame::of(kind, lane_of(kind), payload, writing) : again;
 }
 
 } // namespace phoenix::codec::testing

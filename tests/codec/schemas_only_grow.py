@@ -15,40 +15,41 @@ from pathlib import Path
 
 SCHEMAS = Path(__file__).resolve().parents[2] / "codec" / "schema"
 ALL = SCHEMAS / "phoenix.fbs"
-RECORDING = SCHEMAS / "recording.fbs" # a file format, not a part of the wire protocol
+# Schemas without messages of the wire protocol.
+NOT_INCLUDED = {"phoenix.fbs", "common.fbs", "compressed.fbs", "recording.fbs"}
 
-# Test edits of delta.fbs. Each has a pattern, a replacement, and part of the expected error ("" for an allowed edit).
+sys.path.insert(0, str(SCHEMAS))
+import fbs
+
+# Test edits of common.fbs and delta.fbs. Each has a pattern, a replacement, and part of the expected error ("" for an allowed edit).
 CHANGES = (
-    (r"  objects: ulong \(id: 4\);\n", "", "TransferBegin.objects is gone"),
-    (r"  first: ulong \(id: 2\);\n  last: ulong \(id: 3\);\n", "  last: ulong (id: 3);\n", "consecutive"),
-    (r"messages: ulong \(id: 1\)", "messages: uint (id: 1)", "types differ"),
-    (r"flags: \[ubyte\] \(id: 1\)", "flags: [ushort] (id: 1)", "types differ"),
-    (r"  first: ulong \(id: 2\);\n  last: ulong \(id: 3\);\n", "  first: ulong (id: 3);\n  last: ulong (id: 2);\n", "offset"),
-    (r"first: ulong \(id: 2\)", "foremost: ulong (id: 2)", "is gone"),
+    (r"  is_atomic: bool;\n", "", "TransferBegin.is_atomic is gone"),
+    (r"  first: ulong;\n", "", "Batch.first is gone"),
+    (r"messages: ulong", "messages: uint", "types differ"),
+    (r"flags: \[ubyte\]", "flags: [ushort]", "types differ"),
+    (r"(?s)  first: ulong;(.*?)  last: ulong;", r"  last: ulong;\1  first: ulong;", "offset"),
+    (r"first: ulong", "foremost: ulong", "is gone"),
     (r"  origin: Identity;\n", "  origin: Identity;\n  more: ulong;\n", "offset"),
     (r"  number: ulong;\n", "  number: ulong;\n  more: ulong;\n", "struct VectorEntry has changed"),
-    (r"struct VectorEntry", "struct VectorEntry (force_align: 16)", "struct VectorEntry has changed"),
+    (r"struct VectorEntry \(", "struct VectorEntry (force_align: 16, ", "struct VectorEntry has changed"),
     (r"table Behind", 'file_identifier "PHNX";\ntable Behind', "file identifier"),
-    (r"table TransferCancel \{[^}]*\}\n", "", "TransferCancel is gone"),
-    (r"messages: ulong \(id: 1\)", "messages: ulong = 5 (id: 1)", "default"),
-    (r"(messages: ulong \(id: 1\);\n)\}", r"\1  bytes: ulong (id: 2);\n}", ""),
-    (r"(keys: \[ubyte\] \(id: 9)\)", r"\1, nested_flatbuffer: \"Behind\")", "nested buffer"),
-    (r"(since: ulong \(id: 3\);\n)\}", r"\1  inner: Behind (id: 4);\n}", "TransferRequest.inner holds tables"),
-    (r"(since: ulong \(id: 3\);\n)\}", r"\1  inner: [string] (id: 4);\n}", "TransferRequest.inner holds tables"),
-    (r"table Behind", "table Ahead {\n  has: [VectorEntry] (id: 0);\n}\n\ntable Behind", ""),
+    (r"table TransferCancel [^}]*\}\n", "", "TransferCancel is gone"),
+    (r"table Behind \(kind: 19", "table Behind (kind: 99", "Behind has another kind"),
+    (r"messages: ulong", "messages: ulong = 5", "default"),
+    (r"(messages: ulong;\n)\}", r"\1  bytes: ulong;\n}", ""),
+    (r"keys: \[ubyte\];", 'keys: [ubyte] (nested_flatbuffer: "Behind");', "nested buffer"),
+    (r"(since: ulong;\n)\}", r"\1  inner: Behind;\n}", "TransferRequest.inner holds tables"),
+    (r"(since: ulong;\n)\}", r"\1  inner: [string];\n}", "TransferRequest.inner holds tables"),
+    (r"table Behind", "table Ahead {\n  has: [VectorEntry];\n}\n\ntable Behind", ""),
 )
 
 
-def definitions(text, kinds="table|struct"):
-    """Returns {name of a table or struct: {name of a field: its type}}."""
-    code = re.sub(r"//[^\n]*", "", text)
-    return {name: dict(re.findall(r"^\s*(\w+)\s*:\s*([\w\[\]]+)", body, re.MULTILINE))
-            for name, body in re.findall(rf"(?:{kinds})\s+(\w+)[^{{]*\{{([^}}]*)\}}", code)}
+def definitions(path):
+    return {each.name: each for each in fbs.parse(path).definitions}
 
 
-def structs(text):
-    """Returns {name of a struct: its attributes and fields, without comments and spaces}."""
-    return {name: "".join(rest.split()) for name, rest in re.findall(r"struct\s+(\w+)([^}]*)", re.sub(r"//[^\n]*", "", text))}
+def layout(struct):
+    return struct.attributes.get("force_align"), [(each.name, each.type) for each in struct.fields]
 
 
 def trap_nested_verifier_options(current):
@@ -59,27 +60,26 @@ def trap_nested_verifier_options(current):
         yield f"{current.name}: expected one table for each message, found a nested buffer"
     if "file_identifier" in text:
         yield f"{current.name}: expected no file identifier"
-    tables = definitions(text, "table")
-    for name, members in tables.items():
-        for member, kind in members.items():
-            if kind.strip("[]") in tables or kind == "[string]":
-                yield f"{current.name}: {name}.{member} holds tables or a list of strings, expected columns of numbers or structs"
+    tables = {name: each for name, each in definitions(current).items() if each.category == "table"}
+    for name, table in tables.items():
+        for field in table.fields:
+            if field.type in tables or (field.is_list and field.type == "string"):
+                yield f"{current.name}: {name}.{field.name} holds tables or a list of strings, expected structs and pools"
 
 
 def complaints(flatc, released, current):
     """Returns a list of errors in `current`."""
-    found = list(trap_nested_verifier_options(current))
-    old, new = definitions(released.read_text()), definitions(current.read_text())
-    for name, members in old.items():
+    found, new = list(trap_nested_verifier_options(current)), definitions(current)
+    for name, old in definitions(released).items():
         if name not in new:
             found.append(f"{current.name}: {name} is gone, expected all released tables to stay")
             continue
-        for member in sorted(members.keys() - new[name].keys()):
-            found.append(f"{current.name}: {name}.{member} is gone, expected all released fields to stay")
-    layouts = structs(current.read_text())
-    for name, layout in structs(released.read_text()).items():
-        if layouts.get(name) != layout:
-            found.append(f"{current.name}: struct {name} has changed, expected its size to stay: add a column to the table instead")
+        for field in sorted({each.name for each in old.fields} - {each.name for each in new[name].fields}):
+            found.append(f"{current.name}: {name}.{field} is gone, expected all released fields to stay")
+        if old.kind != new[name].kind:
+            found.append(f"{current.name}: {name} has another kind, expected {old.kind}")
+        if old.category == "struct" and layout(old) != layout(new[name]):
+            found.append(f"{current.name}: struct {name} has changed, expected its size to stay: add a list to the table instead")
     result = subprocess.run([flatc, "--conform", str(released), str(current)], capture_output=True, text=True)
     if result.returncode != 0:
         found.append((result.stdout + result.stderr).strip() or f"{flatc} failed with status {result.returncode}")
@@ -89,10 +89,10 @@ def complaints(flatc, released, current):
 def prove(flatc):
     """Returns a message for each of the CHANGES that does not have the expected result."""
     wrong = []
-    released = SCHEMAS / "delta.fbs"
-    text = released.read_text()
+    text = (SCHEMAS / "common.fbs").read_text() + (SCHEMAS / "delta.fbs").read_text().replace('include "common.fbs";', "")
     with tempfile.TemporaryDirectory() as folder:
-        changed = Path(folder) / "delta.fbs"
+        released, changed = Path(folder) / "released.fbs", Path(folder) / "changed.fbs"
+        released.write_text(text)
         for pattern, replacement, words in CHANGES:
             changed.write_text(re.sub(pattern, replacement, text, count=1))
             if changed.read_text() == text:
@@ -120,7 +120,7 @@ def main():
         for current in set(schemas) - {ALL}:
             shutil.copy(current, SCHEMAS / "released")
     for current in schemas:
-        if current not in (ALL, RECORDING) and f'include "{current.name}";' not in ALL.read_text():
+        if current.name not in NOT_INCLUDED and f'include "{current.name}";' not in ALL.read_text():
             wrong.append(f"{ALL.name}: expected it to include {current.name}")
         released = SCHEMAS / "released" / current.name
         wrong += complaints(flatc, released, current) if released.exists() else trap_nested_verifier_options(current)

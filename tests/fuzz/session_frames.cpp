@@ -572,7 +572,8 @@ codec::frame likely_greeting(std::minstd_rand& random) {
         codec::hello mine;
         mine.wire_max = static_cast<std::uint16_t>(codec::wire_version_max + random() % 2);
         mine.cluster = options.cluster;
-        mine.self = {stranger_id.node, stranger_id.incarnation + random() % 3 - 1};
+        mine.node = stranger_id.node;
+        mine.incarnation = stranger_id.incarnation + random() % 3 - 1;
         mine.wall_us = wall_us + random() % 2 * 29'000'000;
         mine.nonce.fill(static_cast<std::byte>(random()));
         return codec::encode(mine);

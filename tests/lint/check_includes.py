@@ -152,7 +152,7 @@ def check(root, files):
                 graph.setdefault(path, []).append((line, target))
                 if name.startswith("phoenix/") and kind == '"':
                     say(f'expected <{name}>, found "{name}"')
-                elif target not in known:
+                elif target not in known and not name.startswith(tree.GENERATED):
                     say(f"{name} does not exist: no file {target}")
                 elif message := complaint(path, target):
                     say(message)

@@ -6,15 +6,18 @@ tree. Each folder in fixtures/<law>/ is a small source tree. There, a line that 
 `// red:` or `# red:`, followed by some words of the expected message. The law must accept all other lines.
 """
 
+import functools
 import os
 import re
 import subprocess
 import sys
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
 CODE = (".hpp", ".cpp", ".h", ".c")
 FIXTURES = "tests/lint/fixtures/"
+GENERATED = "phoenix/codec/detail/generated/"
 FLOORS = ("net", "codec", "crdt", "replication") # the four folders that are compiled as libraries
 
 
@@ -43,9 +46,17 @@ def list_files(root):
                    if name and not name.startswith(FIXTURES) and (Path(root) / name).is_file()})
 
 
+@functools.cache
+def generated_headers():
+    """Returns a temporary folder with the headers that are generated from the schemas."""
+    folder = tempfile.TemporaryDirectory()
+    subprocess.run([sys.executable, root() / "codec/schema/generate.py", Path(folder.name, GENERATED)], check=True)
+    return folder
+
+
 def include_flags():
     """Returns the compiler's flags for the public headers of this tree."""
-    return [f"-I{root() / folder / 'include'}" for folder in (".", *FLOORS)]
+    return [f"-I{generated_headers().name}", *(f"-I{root() / folder / 'include'}" for folder in (".", *FLOORS))]
 
 
 def read(root, path):

@@ -77,7 +77,7 @@ def record(cluster, compression, rounds):
 
 def check_tables():
     included = re.findall(r'^include "(.*)";', SCHEMA.read_text(), re.MULTILINE)
-    tables = set(re.findall(r"^table (\w+)", "".join((SCHEMA.parent / name).read_text() for name in included), re.MULTILINE))
+    tables = set(re.findall(r"^table (\w+) \(kind", "".join((SCHEMA.parent / name).read_text() for name in included), re.MULTILINE))
     expected = {table_of(kind) for kind in KINDS.values() if kind not in COMPRESSED}
     expect(tables == expected, f"expected {SCHEMA.name} to include one table for each kind, found no partner for {tables ^ expected}")
 

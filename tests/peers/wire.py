@@ -1,13 +1,16 @@
 """A small part of the wire protocol (docs/reference/wire.md): names the kinds of frames, splits a stream into frames, builds frames
 with a correct or wrong checksum, and changes fields of a captured `hello` frame."""
 
-import re
 import struct
+import sys
 from pathlib import Path
 
-FRAME_HPP = (Path(__file__).resolve().parents[2] / "codec/include/phoenix/codec/frame.hpp").read_text()
-KINDS = {int(number): name for name, number in re.findall(r"(\w+) = (\d+)", re.search(r"enum class frame_kind[^}]*", FRAME_HPP)[0])}
-COMPRESSED = {"packed", "packed_batch", "packed_objects", "short_batch", "short_ack", "compact_ack", "short_envelope"}
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "codec/schema"))
+import fbs
+
+FRAMES = fbs.Schemas().frames
+KINDS = {each.kind: each.snake_name for each in FRAMES}
+COMPRESSED = {each.snake_name for each in FRAMES if "compressed" in each.attributes}
 HELLO = 1
 HEADER = struct.Struct("<IBBBBII")  # crc, kind, lane, compression, flags, length, raw_length
 

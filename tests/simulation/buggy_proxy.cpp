@@ -5,6 +5,7 @@
 #include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
@@ -110,9 +111,9 @@ private:
         case kind::keyspace_frames:
             return alter_envelope(frame);
         case kind::rpc_request:
-            return maybe_alter(codec::encode(with_altered_body<codec::rpc_request>(frame)));
+            return maybe_alter(with_altered_body<codec::rpc_request>(frame));
         case kind::rpc_reply:
-            return maybe_alter(codec::encode(with_altered_body<codec::rpc_reply>(frame), {}, frame.on()));
+            return maybe_alter(with_altered_body<codec::rpc_reply>(frame));
         case kind::batch:
         case kind::transfer_objects:
             // Few frames are so large that the node itself sends fragments.
@@ -128,12 +129,14 @@ private:
     }
 
     template <class Message>
-    [[nodiscard]] Message with_altered_body(const codec::frame& frame) {
+    [[nodiscard]] codec::frame with_altered_body(const codec::frame& frame) {
         auto message = codec::decode<Message>(frame, {});
-        if (!message.body.empty()) {
-            message.body = maybe_alter(message.body);
+        const std::string table(
+            codec::body_table(frame.kind(), codec::reflect(to_string(frame.kind()), frame.payload())));
+        if (!message.body.empty() && bugs_.strikes(table)) {
+            message.body = bugs_.alter(table, message.body);
         }
-        return message;
+        return codec::encode(message, {}, frame.on());
     }
 
     /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are

@@ -1,5 +1,7 @@
 #include "frame_bugs.hpp"
 
+#include <phoenix/codec/detail/generated/catalog.hpp>
+#include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "frame_fields.hpp"
@@ -24,8 +26,12 @@ constexpr std::uint64_t mistake_count = 12;
     return wrong[mistake] & highest;
 }
 
+[[nodiscard]] bool has_sound_mark(std::span<const std::byte> payload) {
+    return replication::key_text(payload).find(sound_mark) != std::string_view::npos;
+}
+
 struct frame_lie {
-    const codec::frame& frame;
+    std::span<const std::byte> payload;
     const frame_fields& fields;
     const std::string& field;
     std::size_t row;
@@ -44,8 +50,9 @@ struct frame_lie {
         };
         if (is_in({"batch.", "batch_part.", "packed_", "transfer_", "object_copies."})) {
             return std::ranges::any_of(
-                       std::array{".key", ".keys", ".key_ends", ".deltas", ".bytes", ".states"}, is_column) &&
-                   has_sound_data(frame);
+                       std::array{".key", ".keys", ".key_end", ".key_ends", ".deltas", ".bytes", ".states"},
+                       is_column) &&
+                   has_sound_mark(payload);
         }
         if (is_in({"causal_operations."})) {
             return fields.get("causal_operations.is_reply") != 0 && field != "causal_operations.is_reply";
@@ -55,50 +62,39 @@ struct frame_lie {
 
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.
     [[nodiscard]] bool misleads_raft() const {
-        if (is_in({"raft_steps.steps."})) {
-            return misleads_in_step();
-        }
-        if (field == "raft_steps.entries.kind") {
-            return (wrong == right + 1 || wrong + 1 == right) && right > 16;
-        }
-        if (is_in({"raft_steps.entries.term", "raft_steps.entries.time"})) {
-            return is_plausible();
-        }
-        return field == "raft_steps.data";
-    }
-
-    [[nodiscard]] bool misleads_in_step() const {
-        enum : std::uint8_t {
-            append_request = 1,
-            append_reply,
-            vote_request,
-            vote_reply,
-            refusal = 7,
-            read_reply = 9
-        };
-
-        const std::string name = field.substr(field.rfind('.') + 1);
-        const bool overstates = wrong > right && is_plausible();
-        if (name == "kind") {
-            return wrong == append_request || wrong == append_reply || wrong == vote_reply;
-        }
-        switch (fields.get("raft_steps.steps.kind", row)) {
-        case append_request:
-            return overstates && (name == "committed" || name == "term");
-        case append_reply:
-            return (overstates && (name == "index" || name == "round")) ||
-                   (name == "flags" && right % 2 > wrong % 2);
-        case vote_request:
-            return overstates && name.starts_with("index");
-        case vote_reply:
-            return name == "flags" || (name == "term" && is_plausible());
-        case refusal:
-            return name == "session";
-        case read_reply:
-            return name == "session" || (name == "index" && wrong < right);
-        default:
+        constexpr std::string_view prefix = "raft_steps.";
+        if (!field.starts_with(prefix)) {
             return false;
         }
+        const auto is = [name = std::string_view(field).substr(prefix.size())](auto... names) {
+            return ((name == names) || ...);
+        };
+        const bool overstates = wrong > right && is_plausible();
+        if (is("steps.term")) {
+            const auto kind = static_cast<codec::raft_kind>(fields.get("raft_steps.steps.kind", row));
+            return kind == codec::raft_kind::append_entries
+                       ? overstates
+                       : kind == codec::raft_kind::request_vote_reply && is_plausible();
+        }
+        if (is("entries.kind", "proposals.kind")) {
+            return (wrong == right + 1 || wrong + 1 == right) && right > 16;
+        }
+        if (is("entries.term", "entries.time")) {
+            return is_plausible();
+        }
+        if (is("appends.entries_end")) {
+            // Entries would move to the log of another group.
+            return row + 1 < fields.all().at(field).size() &&
+                   wrong <= fields.all().at("raft_steps.entries.term").size();
+        }
+        if (is("appends.leader_commit", "append_replies.match_index", "append_replies.round",
+               "append_refusals.prev_log_index", "append_refusals.round", "vote_requests.last_log_index",
+               "vote_requests.last_log_term")) {
+            return overstates;
+        }
+        return is("data", "proposed_data", "configurations", "vote_replies.is_pre_vote",
+                  "vote_replies.vote_granted", "proposal_refusals.id", "read_replies.id") ||
+               (is("read_replies.index") && wrong < right);
     }
 
     [[nodiscard]] bool is_plausible() const noexcept { return wrong < std::uint64_t{1} << 62; }
@@ -107,31 +103,35 @@ struct frame_lie {
 } // namespace
 
 bool has_sound_data(const codec::frame& frame) {
-    return replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+    return has_sound_mark(frame.payload());
 }
 
 frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&)> note)
     : random_(seed, "frame bugs"), note_(std::move(note)) {
     // With bugs in many kinds, links end early. Only with few do they last long enough for the rare frames.
     const std::uint64_t rarity = random_.between(2, 10);
-    for (std::uint8_t number = 0; codec::frame_kind{number} < codec::first_application_kind; ++number) {
-        const bug drawn{.exists = random_.below(rarity) == 0, .repeats = random_.below(2) == 0};
-        if (!codec::to_string(codec::frame_kind{number}).empty()) {
-            bugs_[codec::frame_kind{number}] = drawn;
-        }
-    }
+    const auto draw = [&](std::string_view kind) {
+        bugs_[std::string(kind)] = {.exists = random_.below(rarity) == 0, .repeats = random_.below(2) == 0};
+    };
+    std::ranges::for_each(codec::detail::known_kinds, draw, &codec::detail::kind_traits::name);
+    std::ranges::for_each(codec::detail::body_uses, draw, &codec::detail::body_use::table);
 }
 
-bool frame_bugs::strikes(codec::frame_kind kind) {
-    bug& found = bugs_.at(kind);
+bool frame_bugs::strikes(std::string_view kind) {
+    bug& found = bugs_.at(std::string(kind));
     // The chance falls with each frame, so that the frequent kinds do not crowd out the others.
     return is_active_ && found.exists && random_.below(2 + found.seen++ / 4) == 0;
 }
 
 codec::frame frame_bugs::alter(const codec::frame& original) {
+    const std::string kind(codec::to_string(original.kind()));
+    return codec::frame::of(original.kind(), original.on(), alter(kind, original.payload()));
+}
+
+std::vector<std::byte> frame_bugs::alter(const std::string& kind, std::span<const std::byte> original) {
     constexpr int attempts_max = 8;
-    bug& found = bugs_.at(original.kind());
-    frame_fields fields(original);
+    bug& found = bugs_.at(kind);
+    frame_fields fields(kind, original);
     for (int attempt = 0; attempt < attempts_max; ++attempt) {
         if (!found.repeats || found.field.empty() || attempt > 0) {
             found.field =
@@ -145,12 +145,12 @@ codec::frame frame_bugs::alter(const codec::frame& original) {
         const frame_lie lie{original,   fields, found.field,
                             chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
         if (lie.wrong != right && !lie.forges_content() && !lie.misleads_raft()) {
-            record(original.kind(), found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
+            record(kind, found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
             fields.set(chosen, lie.wrong);
             return fields.encode();
         }
     }
-    return original;
+    return {original.begin(), original.end()};
 }
 
 std::uint64_t frame_bugs::alter(codec::frame_kind kind, const std::string& field, std::uint64_t value,
@@ -159,11 +159,12 @@ std::uint64_t frame_bugs::alter(codec::frame_kind kind, const std::string& field
     while (wrong == value) {
         wrong = mistaken(value, width, random(mistake_count));
     }
-    record(kind, std::string(codec::to_string(kind)) + "." + field, value, wrong);
+    const std::string name(codec::to_string(kind));
+    record(name, name + "." + field, value, wrong);
     return wrong;
 }
 
-void frame_bugs::record(codec::frame_kind kind, const std::string& field, std::uint64_t right,
+void frame_bugs::record(const std::string& kind, const std::string& field, std::uint64_t right,
                         std::uint64_t wrong) {
     ++bugs_.at(kind).altered;
     note_("alters " + field + " from " + std::to_string(right) + " to " + std::to_string(wrong));
@@ -172,7 +173,7 @@ void frame_bugs::record(codec::frame_kind kind, const std::string& field, std::u
 std::map<std::string, std::uint64_t> frame_bugs::counts() const {
     std::map<std::string, std::uint64_t> all;
     for (const auto& [kind, each] : bugs_) {
-        all.emplace(codec::to_string(kind), each.altered);
+        all.emplace(kind, each.altered);
     }
     return all;
 }

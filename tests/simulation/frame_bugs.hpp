@@ -4,10 +4,11 @@
 //   bugs.set_active(true);
 //   send(bugs.strikes(frame.kind()) ? bugs.alter(frame) : frame);
 //
-// Each seed has bugs in some of the frame kinds. Half of these bugs repeat the same mistake. The lies that
+// Each seed has bugs in some kinds of frames and bodies. Half of these bugs repeat the same mistake. The lies that
 // docs/reference/threats.md lists as undetectable are left out.
 #pragma once
 
+#include <phoenix/codec/detail/message.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/net/sim/random.hpp>
 
@@ -16,8 +17,10 @@
 #include <functional>
 #include <map>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::simulation {
 
@@ -35,10 +38,15 @@ public:
     void set_active(bool is_active) noexcept { is_active_ = is_active; }
 
     /// Decides whether the next frame of this kind is altered.
-    [[nodiscard]] bool strikes(codec::frame_kind kind);
+    [[nodiscard]] bool strikes(codec::frame_kind kind) { return strikes(codec::to_string(kind)); }
+
+    [[nodiscard]] bool strikes(std::string_view kind);
 
     /// Returns the frame with one wrong number; the original if no permitted mistake was found.
     [[nodiscard]] codec::frame alter(const codec::frame& original);
+
+    /// Likewise for a payload, or for the body of a call.
+    [[nodiscard]] std::vector<std::byte> alter(const std::string& kind, std::span<const std::byte> original);
 
     /// Returns a wrong value for a number outside of a payload's table.
     [[nodiscard]] std::uint64_t alter(codec::frame_kind kind, const std::string& field, std::uint64_t value,
@@ -60,11 +68,11 @@ private:
         std::uint64_t mistake = 0;
     };
 
-    void record(codec::frame_kind kind, const std::string& field, std::uint64_t right, std::uint64_t wrong);
+    void record(const std::string& kind, const std::string& field, std::uint64_t right, std::uint64_t wrong);
 
     net::sim::random_source random_;
     std::function<void(const std::string&)> note_;
-    std::map<codec::frame_kind, bug> bugs_;
+    std::map<std::string, bug> bugs_;
     bool is_active_ = false;
 };
 

@@ -17,7 +17,7 @@ struct declared_field {
     bool is_vector = false;
 };
 
-/// Tables and structs, by their names in snake case. The schemas list fields in the order of their ids.
+/// Tables, structs and enums, by their names in snake case. An enum has one field without a name.
 using declarations = std::map<std::string, std::vector<declared_field>>;
 
 [[nodiscard]] std::string to_snake_case(const std::string& word) {
@@ -38,8 +38,12 @@ void read_schema(std::ifstream file, declarations& all) {
     for (std::string line; std::getline(file, line);) {
         std::string first;
         std::string second;
-        std::istringstream(line) >> first >> second;
-        if (first == "table" || first == "struct") {
+        std::string colon;
+        std::string base;
+        std::istringstream(line) >> first >> second >> colon >> base;
+        if (first == "enum") {
+            all[to_snake_case(second)] = {{"", base}};
+        } else if (first == "table" || first == "struct") {
             current = to_snake_case(second);
             all[current];
         } else if (first.ends_with(':')) {
@@ -53,7 +57,7 @@ void read_schema(std::ifstream file, declarations& all) {
     static const declarations all = [] {
         declarations found;
         for (const auto& each : std::filesystem::directory_iterator(PHOENIX_SCHEMA_DIRECTORY)) {
-            if (each.path().extension() == ".fbs") {
+            if (each.path().extension() == ".fbs" && each.path().stem() != "compressed") {
                 read_schema(std::ifstream(each.path()), found);
             }
         }
@@ -80,10 +84,17 @@ struct row_layout {
             {"ushort", 2}, {"int", 4},    {"uint", 4}, {"long", 8},  {"ulong", 8}};
         const auto scalar = widths.find(type);
         if (scalar == widths.end()) {
+            row_layout inner;
             for (const declared_field& each : wire_schemas().at(type)) {
-                add(name + "." + each.name, each.type);
+                inner.add(each.name.empty() ? name : name + "." + each.name, each.type);
             }
-            bytes = aligned_to(bytes, alignment);
+            bytes = aligned_to(bytes, inner.alignment);
+            for (auto& [member, place] : inner.members) {
+                place.offset += bytes;
+                members.emplace_back(member, place);
+            }
+            bytes += aligned_to(inner.bytes, inner.alignment);
+            alignment = std::max(alignment, inner.alignment);
             return;
         }
         const std::size_t width = scalar->second;
@@ -105,14 +116,13 @@ void store_number(std::vector<std::byte>& to, std::size_t at, std::size_t width,
 
 } // namespace
 
-frame_fields::frame_fields(codec::frame original) : original_(std::move(original)) {
-    const std::string kind(codec::to_string(original_.kind()));
-    const std::span<const std::byte> payload = original_.payload();
+frame_fields::frame_fields(const std::string& kind, std::span<const std::byte> payload) {
     is_table_ = wire_schemas().contains(kind);
     if (!is_table_) {
         add_column(kind + ".bytes", "ubyte", true, payload, payload.size());
         return;
     }
+    identifier_ = load_number(payload, 4, 4);
     const std::size_t table = load_number(payload, 0, 4);
     const std::size_t vtable = static_cast<std::uint32_t>(table - load_number(payload, table, 4));
     for (const declared_field& each : wire_schemas().at(kind)) {
@@ -159,16 +169,20 @@ void frame_fields::set(const number& which, std::uint64_t value) {
     store_number(found.bytes, which.row * found.row_bytes + which.offset, which.width, value);
 }
 
-codec::frame frame_fields::encode() const {
+std::vector<std::byte> frame_fields::encode() const {
     if (!is_table_) {
-        return codec::frame::of(original_.kind(), original_.on(), columns_.front().bytes);
+        return columns_.front().bytes;
     }
-    // The root offset and the identifier, the vtable, the table with eight bytes for each field, and the vectors.
+    // The root offset and the identifier, the vtable, the table with whole words for each field, and the vectors.
     constexpr std::size_t vtable = 8;
     const std::size_t table = aligned_to(vtable + 4 + 2 * columns_.size(), 8);
-    std::vector<std::byte> out(table + 8 + 8 * columns_.size());
+    std::vector<std::size_t> places{table + 8};
+    for (const column& each : columns_) {
+        places.push_back(places.back() + (each.is_vector ? 8 : aligned_to(each.row_bytes, 8)));
+    }
+    std::vector<std::byte> out(places.back());
     store_number(out, 0, 4, table);
-    store_number(out, 4, 4, load_number(original_.payload(), 4, 4));
+    store_number(out, 4, 4, identifier_);
     store_number(out, vtable, 2, 4 + 2 * columns_.size());
     store_number(out, vtable + 2, 2, out.size() - table);
     store_number(out, table, 4, table - vtable);
@@ -177,7 +191,7 @@ codec::frame frame_fields::encode() const {
         if (each.bytes.empty()) {
             continue;
         }
-        std::size_t at = table + 8 + 8 * index;
+        std::size_t at = places[index];
         store_number(out, vtable + 4 + 2 * index, 2, at - table);
         if (each.is_vector) {
             const std::size_t first = out.size() + 8;
@@ -189,7 +203,7 @@ codec::frame frame_fields::encode() const {
         }
         std::ranges::copy(each.bytes, &out[at]);
     }
-    return codec::frame::of(original_.kind(), original_.on(), out);
+    return out;
 }
 
 } // namespace phoenix::simulation

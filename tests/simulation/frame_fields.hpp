@@ -1,12 +1,10 @@
 // The numbers in a frame, found by means of the schemas in codec/schema. New kinds and fields need no change here.
 //
-//   frame_fields fields(frame);
+//   frame_fields fields("ack", frame.payload());
 //   const frame_fields::number& chosen = fields.all().at("ack.has.number").front();
 //   fields.set(chosen, fields.get(chosen) + 1);
-//   send(fields.encode());
+//   send(frame::of(frame.kind(), frame.on(), fields.encode()));
 #pragma once
-
-#include <phoenix/codec/frame.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -28,9 +26,9 @@ public:
         std::size_t width = 0;
     };
 
-    /// `original` must be well-formed. A kind without a table has one vector, `bytes`. Throws std::exception if the
-    /// schemas cannot be read.
-    explicit frame_fields(codec::frame original);
+    /// `payload` must be well-formed. `kind` names a frame or the body of a call. A kind without a table has one
+    /// vector, `bytes`. Throws std::exception if the schemas cannot be read.
+    frame_fields(const std::string& kind, std::span<const std::byte> payload);
 
     /// The numbers of each field, by "kind.field" or "kind.field.member". An empty vector has a row of zeros, which
     /// is encoded only after set().
@@ -45,7 +43,7 @@ public:
     /// Cuts the value to the width of the number.
     void set(const number& which, std::uint64_t value);
 
-    [[nodiscard]] codec::frame encode() const;
+    [[nodiscard]] std::vector<std::byte> encode() const;
 
 private:
     struct column {
@@ -57,7 +55,7 @@ private:
     void add_column(const std::string& name, const std::string& type, bool is_vector,
                     std::span<const std::byte> rest, std::size_t rows);
 
-    codec::frame original_;
+    std::uint64_t identifier_ = 0;
     bool is_table_ = false;
     std::vector<column> columns_;
     std::map<std::string, std::vector<number>> numbers_;

@@ -100,13 +100,13 @@ net::task<> admin_client::connect(net::endpoint where) {
     own.node = *met.welcomed;
 }
 
-net::task<result<codec::frame>> admin_client::call(std::string_view method, codec::frame body) {
+net::task<result<codec::rpc_body>> admin_client::call(std::string_view method, codec::rpc_body body) {
     // The node needs no timeout: the end of the connection cancels the call.
     const codec::rpc_request request{++connection_->last_call, std::string(method), net::nanoseconds::max(),
                                      std::move(body)};
     codec::frame question;
     try {
-        question = codec::encode(request, limits());
+        question = codec::encode(request, limits(), codec::lane::bulk);
     } catch (const std::system_error& e) {
         co_return result<>::rejected(errc::limit_exceeded, e.what());
     }
@@ -116,7 +116,7 @@ net::task<result<codec::frame>> admin_client::call(std::string_view method, code
         throw_error(errc::protocol_violation,
                     fmt::format("expected a reply to request {}, found one to {}", request.id, reply.id));
     }
-    co_return result<codec::frame>(status_of(reply), reply.body);
+    co_return result<codec::rpc_body>(status_of(reply), reply.body);
 }
 
 net::task<codec::frame> admin_client::ask(codec::frame question, codec::frame_kind expected) {

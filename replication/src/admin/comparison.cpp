@@ -53,14 +53,15 @@ public:
     /// Directs the queries to the node's first shard at or after `from`, and returns it.
     [[nodiscard]] net::task<std::optional<shard_inspection::position>>
     select(shard_inspection::position from) {
-        const codec::frame request = codec::encode(codec::rpc_value{crdt::encode(from)}, node_.limits());
-        const result<codec::frame> reply = co_await node_.call(shard_inspection::select_method.name, request);
+        const codec::rpc_body request = codec::encode(codec::rpc_value{crdt::encode(from)}, node_.limits());
+        const result<codec::rpc_body> reply =
+            co_await node_.call(shard_inspection::select_method.name, request);
         if (reply.error == errc::unknown_method) {
             co_return std::nullopt; // the node has no keyspaces
         }
         reply.throw_if_failed();
         const auto found = crdt::decode<shard_inspection::position>(
-            codec::decode_body<codec::rpc_value>(reply.value, node_.limits()).value);
+            codec::decode<codec::rpc_value>(reply.value, node_.limits()).value);
         if (found.first.empty()) {
             co_return std::nullopt;
         }
@@ -141,14 +142,18 @@ private:
         if (!shard_) {
             co_return co_await node_.ask(question, expected);
         }
-        const codec::frame request = codec::encode(shard_inspection::enclose(question), node_.limits());
-        const result<codec::frame> reply = co_await node_.call(shard_inspection::ask_method.name, request);
+        const codec::rpc_body request = codec::encode(shard_inspection::enclose(question), node_.limits());
+        const result<codec::rpc_body> reply = co_await node_.call(shard_inspection::ask_method.name, request);
         if (!reply) {
             throw_unavailable(*shard_, reply.reason);
         }
         codec::frame answer = shard_inspection::enclosed_frame(
-            codec::decode_body<codec::rpc_value>(reply.value, node_.limits()), node_.limits());
-        codec::require_body(answer, expected);
+            codec::decode<codec::rpc_value>(reply.value, node_.limits()), node_.limits());
+        if (answer.kind() != expected) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("inspecting a shard: expected {}, found kind {}",
+                                    codec::to_string(expected), static_cast<int>(answer.kind())));
+        }
         co_return answer;
     }
 

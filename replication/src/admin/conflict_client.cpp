@@ -28,14 +28,14 @@ void expect_fields(const result<>& answer, node_id node) {
 } // namespace
 
 net::task<conflict_list> conflict_client::list() {
-    const codec::frame request = codec::encode(codec::conflict_request{}, admin_.limits());
-    const result<codec::frame> answer = co_await admin_.call(agents::conflicts_method, request);
+    const codec::rpc_body request = codec::encode(codec::conflict_request{}, admin_.limits());
+    const result<codec::rpc_body> answer = co_await admin_.call(agents::conflicts_method, request);
     expect_fields(answer, admin_.node().node);
     if (!answer) {
         throw_error(errc::unavailable,
                     fmt::format("node {} cannot list its conflicts: {}", admin_.node().node, answer.reason));
     }
-    const auto reply = codec::decode_body<codec::conflict_reply>(answer.value, admin_.limits());
+    const auto reply = codec::decode<codec::conflict_reply>(answer.value, admin_.limits());
     conflict_list found;
     for (const codec::listed_conflict& each : reply.conflicts) {
         found.conflicts.push_back(to_field_conflict(each));
@@ -48,8 +48,8 @@ net::task<result<>> conflict_client::resolve(std::string field, std::string agen
                                              std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
-    const codec::frame request = codec::encode(decision, admin_.limits());
-    result<codec::frame> answer;
+    const codec::rpc_body request = codec::encode(decision, admin_.limits());
+    result<codec::rpc_body> answer;
     try {
         answer = co_await admin_.call(agents::conflicts_method, request);
     } catch (const std::system_error& e) {

@@ -23,22 +23,27 @@ public:
     rendering(frame_printer& printer, const codec::recording_note& note, const codec::received_frame& frame,
               std::string indent = "", bool is_selected = false)
         : printer_(printer), options_(printer.options_), syntax_{options_.is_json}, note_(note),
-          frame_(frame), indent_(std::move(indent)),
+          kind_(frame.kind()), table_(codec::to_string(frame.kind())), payload_(frame.payload()),
+          indent_(std::move(indent)),
           is_selected_(is_selected || options_.kinds.empty() || options_.kinds.contains(frame.kind())) {}
+
+    /// For the body of a call.
+    rendering(const rendering& call, std::string_view table, const codec::rpc_body& body)
+        : printer_(call.printer_), options_(call.options_), syntax_(call.syntax_), note_(call.note_),
+          table_(table), payload_(body), indent_("  "), is_selected_(call.is_selected_) {}
 
     /// Returns `head` and the frame, without a final line break; an empty text if the filters reject the frame.
     [[nodiscard]] std::string render(std::vector<std::string> head) {
-        if (!is_selected_ && !codec::is_envelope(frame_.kind())) {
+        if (!is_selected_ && !codec::is_envelope(kind_)) {
             return {};
         }
-        const std::string_view name = codec::to_string(frame_.kind());
         const std::string kind =
-            name.empty() ? std::to_string(static_cast<int>(frame_.kind())) : std::string(name);
+            table_.empty() ? std::to_string(static_cast<int>(kind_)) : std::string(table_);
         head.push_back(syntax_.word("kind", kind));
-        head.push_back(syntax_.member("length", syntax_.number(frame_.payload().size())));
+        head.push_back(syntax_.member("length", syntax_.number(payload_.size())));
         bool is_read = false;
         try {
-            if (codec::has_table(frame_.kind())) {
+            if (!table_.empty() && !codec::is_compressed(kind_)) {
                 read_table();
                 is_read = true;
             }
@@ -49,15 +54,14 @@ public:
             return {};
         }
         if (!is_read) {
-            head.push_back(syntax_.member("payload", syntax_.hex(frame_.payload())));
+            head.push_back(syntax_.member("payload", syntax_.hex(payload_)));
         }
         if (syntax_.is_json) {
             head.push_back(syntax_.member("fields", syntax_.object(members_)));
         } else {
             head.insert(head.end(), members_.begin(), members_.end());
         }
-        return block(std::move(head), codec::is_envelope(frame_.kind()) ? "frames" : "objects", children_,
-                     indent_);
+        return block(std::move(head), codec::is_envelope(kind_) ? "frames" : "objects", children_, indent_);
     }
 
 private:
@@ -91,8 +95,8 @@ private:
     }
 
     void read_table() {
-        fields_ = codec::reflect(frame_.kind(), frame_.payload());
-        const std::vector<detail::frame_row> rows = detail::take_rows(fields_);
+        fields_ = codec::reflect(table_, payload_);
+        const std::vector<detail::frame_row> rows = detail::take_rows(table_, fields_);
         for (const detail::frame_row& row : rows) {
             if (options_.keys.empty() || options_.keys.contains(text_of(row.key))) {
                 children_.push_back(render_row(row, &row == &rows.back()));
@@ -104,7 +108,7 @@ private:
                 continue;
             }
             std::vector<std::string> items;
-            for (const std::span<const std::byte> item : detail::take_column(fields_, field.name())) {
+            for (const std::span<const std::byte> item : detail::take_column(table_, fields_, field.name())) {
                 items.push_back(syntax_.bytes(item));
             }
             if (!items.empty()) {
@@ -113,8 +117,12 @@ private:
         }
         for (const codec::reflected_field& field : fields_) {
             has_key_ = has_key_ || (field.name() == "key" && options_.keys.contains(text_of(field.bytes())));
-            if (codec::holds_frames(frame_.kind(), field.name()) && indent_.empty()) {
+            const bool may_enclose = codec::is_envelope(kind_) && indent_.empty();
+            if (may_enclose && field.name() == "frames") {
                 read_inner_frames(field.bytes());
+            } else if (may_enclose && field.name() == "body") {
+                const codec::rpc_body body(field.bytes().begin(), field.bytes().end());
+                add_child(rendering(*this, codec::body_table(kind_, fields_), body).render({}));
             } else {
                 members_.push_back(syntax_.member(field.name(), is_withheld(field) ? quoted("withheld")
                                                                                    : syntax_.field(field)));
@@ -124,16 +132,19 @@ private:
     }
 
     [[nodiscard]] bool is_withheld(const codec::reflected_field& field) const {
-        return note_.is_redacted && codec::depends_on_secret(frame_.kind(), field.name());
+        return note_.is_redacted && codec::depends_on_secret(table_, field.name());
+    }
+
+    void add_child(std::string text) {
+        if (!text.empty()) {
+            children_.push_back(std::move(text));
+        }
     }
 
     void read_inner_frames(std::span<const std::byte> bytes) {
         codec::frame_reader reader(codec::recording_limits);
         reader.feed(bytes, [this](const codec::received_frame& inner) {
-            std::string text = rendering(printer_, note_, inner, "  ", is_selected_).render({});
-            if (!text.empty()) {
-                children_.push_back(std::move(text));
-            }
+            add_child(rendering(printer_, note_, inner, "  ", is_selected_).render({}));
         });
         if (reader.buffered() > 0) {
             codec::throw_error(codec::errc::malformed_message,
@@ -173,8 +184,7 @@ private:
     /// Returns the whole value of a row, or nothing while parts are missing. A part has either an `offset` and a
     /// `total`, or the number of bytes `remaining` after it.
     [[nodiscard]] std::optional<std::vector<std::byte>> assemble(const detail::frame_row& row, bool is_last) {
-        const part_key key(note_.link, note_.is_sent, frame_.kind(), row.type, text_of(row.key),
-                           number_of("total"));
+        const part_key key(note_.link, note_.is_sent, kind_, row.type, text_of(row.key), number_of("total"));
         std::vector<std::byte> value;
         if (auto earlier = printer_.parts_.extract(key)) {
             value = std::move(earlier.mapped());
@@ -228,7 +238,10 @@ private:
     const print_options& options_;
     const detail::print_syntax syntax_;
     const codec::recording_note& note_;
-    const codec::received_frame frame_;
+    /// 0 for the body of a call.
+    const codec::frame_kind kind_ = {};
+    const std::string_view table_;
+    const std::span<const std::byte> payload_;
     /// Empty except inside an envelope.
     const std::string indent_;
     const bool is_selected_;

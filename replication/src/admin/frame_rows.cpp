@@ -37,6 +37,20 @@ std::optional<codec::reflected_field> take_field(reflected_fields& fields, std::
     return field ? field->children() : reflected_fields();
 }
 
+/// Returns the field `member` of each struct in a list.
+[[nodiscard]] reflected_fields members_in(const reflected_fields& fields, std::string_view list,
+                                          std::string_view member) {
+    reflected_fields found;
+    const codec::reflected_field* const rows = find_field(fields, list);
+    for (const codec::reflected_field& row : rows != nullptr ? rows->children() : reflected_fields()) {
+        reflected_fields members = row.children();
+        if (const auto each = take_field(members, member)) {
+            found.push_back(*each);
+        }
+    }
+    return found;
+}
+
 } // namespace
 
 const codec::reflected_field* find_field(const reflected_fields& fields, std::string_view name) {
@@ -44,36 +58,40 @@ const codec::reflected_field* find_field(const reflected_fields& fields, std::st
     return found != fields.end() ? &*found : nullptr;
 }
 
-std::vector<std::span<const std::byte>> take_column(reflected_fields& fields, std::string_view name) {
-    const std::string ends_name = std::string(name.substr(0, name.size() - 1)) + "_ends";
-    if (find_field(fields, ends_name) == nullptr) {
+std::vector<std::span<const std::byte>> take_column(std::string_view table, reflected_fields& fields,
+                                                    std::string_view name) {
+    const auto [list, member] = codec::ends_of(table, name);
+    if (find_field(fields, list) == nullptr) {
         return {};
     }
     const std::span<const std::byte> bytes = take_bytes(fields, name);
     std::vector<std::span<const std::byte>> items;
     std::size_t begin = 0;
-    for (const codec::reflected_field& end : take_list(fields, ends_name)) {
-        require_column(begin <= end.number() && end.number() <= bytes.size(), ends_name);
+    for (const codec::reflected_field& end :
+         member.empty() ? take_list(fields, list) : members_in(fields, list, member)) {
+        require_column(begin <= end.number() && end.number() <= bytes.size(), list);
         items.push_back(bytes.subspan(begin, end.number() - begin));
         begin = end.number();
     }
-    require_column(begin == bytes.size(), ends_name);
+    require_column(begin == bytes.size(), list);
     return items;
 }
 
-std::vector<frame_row> take_rows(reflected_fields& fields) {
+std::vector<frame_row> take_rows(std::string_view table, reflected_fields& fields) {
     if (const auto type = take_field(fields, "type")) {
         const bool is_operation = find_field(fields, "operation") != nullptr;
         return {{type->number(), take_bytes(fields, "key"),
                  take_bytes(fields, is_operation ? "operation" : "bytes"), is_operation}};
     }
-    if (find_field(fields, "types") == nullptr || find_field(fields, "key_ends") == nullptr) {
+    const std::string_view list = codec::ends_of(table, "keys").list;
+    const reflected_fields types =
+        list == "key_ends" ? take_list(fields, "types") : members_in(fields, list, "type");
+    if (types.empty()) {
         return {};
     }
-    const auto keys = take_column(fields, "keys");
+    const auto keys = take_column(table, fields, "keys");
     const auto values =
-        take_column(fields, find_field(fields, "delta_ends") != nullptr ? "deltas" : "states");
-    const reflected_fields types = take_list(fields, "types");
+        take_column(table, fields, find_field(fields, "delta_ends") != nullptr ? "deltas" : "states");
     // Without `type_ends`, each object has its own element of `types`.
     const reflected_fields ends = take_list(fields, "type_ends");
     require_column(keys.size() == values.size(), "key_ends");

@@ -1,7 +1,7 @@
 // Finds the objects in any message by the names of its fields, which all schemas share.
 //
-// Several objects are in the columns `types`, `keys`, and `deltas` or `states`. A single one is in the fields `type`,
-// `key`, and `bytes` or `operation`.
+// Several objects are in the pools `keys`, and `deltas` or `states`. Their types are in the list `types`, or in their
+// rows. A single object is in the fields `type`, `key`, and `bytes` or `operation`.
 #pragma once
 
 #include <phoenix/codec/detail/reflection.hpp>
@@ -26,12 +26,12 @@ using reflected_fields = std::vector<codec::reflected_field>;
 /// Returns null if the field is absent.
 [[nodiscard]] const codec::reflected_field* find_field(const reflected_fields& fields, std::string_view name);
 
-/// Removes a column of bytes, such as `keys`, and its `key_ends`, and returns its items. Changes and returns nothing if
-/// there is no such column. Throws codec::errc::malformed_message.
-[[nodiscard]] std::vector<std::span<const std::byte>> take_column(reflected_fields& fields,
-                                                                  std::string_view name);
+/// Removes a pool of bytes, such as `keys`, and a list with only its end positions. Returns its parts. Changes and
+/// returns nothing if the field is no pool. Throws codec::errc::malformed_message.
+[[nodiscard]] std::vector<std::span<const std::byte>>
+take_column(std::string_view table, reflected_fields& fields, std::string_view name);
 
 /// Removes the fields that hold objects, and returns these. Throws codec::errc::malformed_message.
-[[nodiscard]] std::vector<frame_row> take_rows(reflected_fields& fields);
+[[nodiscard]] std::vector<frame_row> take_rows(std::string_view table, reflected_fields& fields);
 
 } // namespace phoenix::replication::detail

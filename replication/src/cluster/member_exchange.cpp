@@ -18,14 +18,12 @@ namespace phoenix::replication {
 namespace {
 
 /// Maximum size of a frame with several rows, in words of eight bytes.
-constexpr std::size_t page_words = 64;
+constexpr std::size_t page_words = 96;
 /// One row raises each of a node's counters by about this much at most, so that no mistake can exhaust them.
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size() +
-           (row.zone.incarnation != 0 ? 2 : 0) + (row.first_incarnation != 0 || row.ban != 0 ? 2 : 0) +
-           (row.standing.step != 0 ? 2 : 0);
+    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size();
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.

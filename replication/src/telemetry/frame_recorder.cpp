@@ -27,7 +27,7 @@ constexpr std::size_t gap_notes_bytes = 256;
 /// Returns 0 for a malformed hello.
 [[nodiscard]] node_id node_claimed_in(const codec::received_frame& hello) {
     try {
-        return node_id(codec::decode<codec::hello>(hello, {}).self.node);
+        return node_id(codec::decode<codec::hello>(hello, {}).node);
     } catch (const std::system_error&) {
         return 0;
     }

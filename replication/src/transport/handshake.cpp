@@ -57,7 +57,8 @@ handshake::handshake(side which, const handshake_options& options, const moment&
     options_.validate();
     codec::hello mine;
     mine.cluster = options_.cluster;
-    mine.self = {options_.self.node, options_.self.incarnation};
+    mine.node = options_.self.node;
+    mine.incarnation = options_.self.incarnation;
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
@@ -108,7 +109,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.frames);
-    peer_.replica = {node_id(theirs.self.node), theirs.self.incarnation};
+    peer_.replica = {node_id(theirs.node), theirs.incarnation};
     check_certificate(theirs);
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
         const bool is_older = theirs.wire_max < codec::wire_version_min;
@@ -117,29 +118,29 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
             fmt::format("expected version {}, found {}: upgrade {}",
                         describe_versions(codec::wire_version_min, codec::wire_version_max),
                         describe_versions(theirs.wire_min, theirs.wire_max),
-                        describe(is_older ? node_id(theirs.self.node) : options_.self.node)));
+                        describe(is_older ? node_id(theirs.node) : options_.self.node)));
     }
     if (theirs.cluster != options_.cluster) {
         throw handshake_refused(
             close_reason::other_cluster,
             fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
-    if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
+    if (theirs.node == 0 || theirs.incarnation == 0) {
         throw handshake_refused(
             close_reason::protocol_violation,
-            fmt::format("expected a node id and an incarnation of at least 1, found {} and {}",
-                        theirs.self.node, theirs.self.incarnation));
+            fmt::format("expected a node id and an incarnation of at least 1, found {} and {}", theirs.node,
+                        theirs.incarnation));
     }
     // Refuses reflection attacks, in which a peer sends this side's own messages back.
     if (theirs.nonce == at_.nonce) {
         throw handshake_refused(close_reason::wrong_proof, "both sides sent the same nonce");
     }
-    if (theirs.self.node == options_.self.node) {
+    if (theirs.node == options_.self.node) {
         throw handshake_refused(
             close_reason::own_node,
             fmt::format("node {} found a peer with its own id: give each node an id of its own",
                         options_.self.node),
-            theirs.self.incarnation);
+            theirs.incarnation);
     }
     if (side_ == side::dialer && peer_.is_admin_client()) {
         throw handshake_refused(close_reason::protocol_violation,
@@ -307,7 +308,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
         return;
     }
     // The cluster in the hello is compared with this node's afterwards.
-    const std::string claimed = certified_name(theirs.cluster, node_id(theirs.self.node));
+    const std::string claimed = certified_name(theirs.cluster, node_id(theirs.node));
     const std::vector<std::string>& found = at_.channel->peer_names;
     if (std::ranges::find(found, claimed) == found.end()) {
         throw handshake_refused(
@@ -319,7 +320,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
 
 void handshake::agree_on_protection(const codec::hello& theirs) {
     const std::string self = describe(options_.self.node);
-    const std::string peer = describe(node_id(theirs.self.node));
+    const std::string peer = describe(node_id(theirs.node));
     if (at_.channel != nullptr) {
         uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
         if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {

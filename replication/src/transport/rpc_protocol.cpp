@@ -104,18 +104,18 @@ call_id rpc_protocol::send_request(link_id link, const wire_method& method, cons
     try {
         request.body = body(to.frames);
         if (link != own_link) {
-            send(link, codec::encode(request, to.frames));
+            send(link, codec::encode(request, to.frames, method.lane));
         }
     } catch (const std::system_error& e) {
         callback(result<>::rejected(errc::limit_exceeded, unsendable("request", e)), {});
         return id;
     }
-    to.sent.add(id.number, {request.method, request.body.on(), std::move(callback)});
+    to.sent.add(id.number, {request.method, method.lane, std::move(callback)});
     if (link == own_link) {
         // As after a frame, the handler's protocol can rely on a tick.
         request_tick();
         try {
-            receive_request(link, request);
+            receive_request(link, method.lane, request);
         } catch (const std::exception& e) {
             fail(id, result<>::unknown(errc::handler_failed, e.what()));
         }
@@ -172,13 +172,13 @@ subscription rpc_protocol::add_method(const wire_method& method, request_handler
     return subscription(std::move(added));
 }
 
-void rpc_protocol::receive_request(link_id link, const codec::rpc_request& request) {
+void rpc_protocol::receive_request(link_id link, codec::lane lane, const codec::rpc_request& request) {
     link_state& from = links_.at(link);
     if (from.received.calls.contains(request.id)) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected a request with an unused id, found {} again", request.id));
     }
-    from.received.add(request.id, {request.method, request.body.on(), nullptr});
+    from.received.add(request.id, {request.method, lane, nullptr});
 
     const call_id id{link, request.id};
     const auto found = methods_.find(request.method);
@@ -214,6 +214,7 @@ void rpc_protocol::send_reply(call_id id, const result<>& status, const encoder&
     try {
         if (status || status.outcome == outcome::unconfirmed) {
             message.body = body(bounds);
+            message.method = call->method;
         }
         send_to_peer();
     } catch (const std::system_error& e) {
@@ -296,7 +297,7 @@ void rpc_protocol::link_down(net::monotonic_time /*now*/, link_id link) noexcept
 
 void rpc_protocol::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     if (frame.kind() == codec::frame_kind::rpc_request) {
-        receive_request(link, codec::decode<codec::rpc_request>(frame, frames_));
+        receive_request(link, frame.on(), codec::decode<codec::rpc_request>(frame, frames_));
     } else if (frame.kind() == codec::frame_kind::rpc_reply) {
         receive_reply(link, codec::decode<codec::rpc_reply>(frame, frames_));
     } else {

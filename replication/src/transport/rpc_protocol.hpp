@@ -6,7 +6,7 @@
 //   calls.start<commit_reply>(link, commits, commit_query{17}, 1s, [&](result<commit_reply> reply) { ... });
 //
 // Each request has exactly one reply, unless its link closes. Nothing is sent twice. All frames of a call use the lane
-// of the request's body, and handlers and callbacks run in the order in which the frames arrive. The protocol has no
+// of its method, and handlers and callbacks run in the order in which the frames arrive. The protocol has no
 // timers: a caller that runs out of time cancels its call. rpc_service.hpp adds timers and coroutines. Not thread-safe.
 #pragma once
 
@@ -37,6 +37,8 @@ struct wire_method {
     std::size_t calls_max = 256;
     /// If true, only admin clients may call the method; otherwise, only members.
     bool is_for_admin = false;
+    /// The lane of the method's calls. The receiver answers in the lane of the request.
+    codec::lane lane = codec::lane::bulk;
 };
 
 struct call_id {
@@ -77,11 +79,12 @@ public:
     template <class Reply, class Request, class Callback>
     call_id start(link_id link, const wire_method& method, const Request& request, net::nanoseconds timeout,
                   Callback callback) {
-        const auto decode_reply = [this, link, callback](const result<>& status, const codec::frame& body) {
+        const auto decode_reply = [this, link, callback](const result<>& status,
+                                                         const codec::rpc_body& body) {
             result<Reply> answer(status);
             try {
                 if (!body.empty()) {
-                    answer.value = codec::decode_body<Reply>(body, limits_from(link));
+                    answer.value = codec::decode<Reply>(body, limits_from(link));
                 }
             } catch (const std::system_error& e) {
                 callback(result<Reply>(result<>::unknown(errc::protocol_violation, e.what())));
@@ -107,8 +110,8 @@ public:
     /// malformed or the handler throws, the link closes. Throws errc::invalid_options if the name is in use.
     template <class Request, class Handler>
     subscription serve(const wire_method& method, Handler handler) {
-        return add_method(method, [this, handler](const rpc_call& call, const codec::frame& body) {
-            handler(call, codec::decode_body<Request>(body, limits_from(call.id.link)));
+        return add_method(method, [this, handler](const rpc_call& call, const codec::rpc_body& body) {
+            handler(call, codec::decode<Request>(body, limits_from(call.id.link)));
         });
     }
 
@@ -142,9 +145,9 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
 
 private:
-    using encoder = std::function<codec::frame(const codec::limits&)>;
-    using reply_handler = std::function<void(const result<>&, const codec::frame&)>;
-    using request_handler = std::function<void(const rpc_call&, const codec::frame&)>;
+    using encoder = std::function<codec::rpc_body(const codec::limits&)>;
+    using reply_handler = std::function<void(const result<>&, const codec::rpc_body&)>;
+    using request_handler = std::function<void(const rpc_call&, const codec::rpc_body&)>;
 
     struct served_method {
         std::size_t calls_max;
@@ -196,7 +199,7 @@ private:
     call_id send_request(link_id link, const wire_method& method, const encoder& body,
                          net::nanoseconds timeout, reply_handler callback);
     void send_reply(call_id id, const result<>& status, const encoder& body);
-    void receive_request(link_id link, const codec::rpc_request& request);
+    void receive_request(link_id link, codec::lane lane, const codec::rpc_request& request);
     void receive_reply(link_id link, const codec::rpc_reply& message);
     void receive_cancel(call_id id);
 

@@ -44,7 +44,7 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 
 /// True for the session's own frames, such as pings. They are sent at once, so they never wait for compression.
 [[nodiscard]] bool is_urgent(const codec::frame& which) noexcept {
-    return which.kind() < codec::frame_kind::ack;
+    return which.kind() <= codec::frame_kind::fragment;
 }
 
 [[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {

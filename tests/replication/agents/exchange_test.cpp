@@ -452,7 +452,7 @@ struct conflict_lab : exchange_lab {
         admin_client hasty(one.site.machine().here(),
                            {.cluster = visitor.cluster, .secret = visitor.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
-        const codec::frame request = codec::encode(codec::conflict_request{});
+        const codec::rpc_body request = codec::encode(codec::conflict_request{});
         const std::string first = co_await failure_of(hasty.call(conflicts_method, request));
         BOOST_TEST(has_text(first, "deadline"), first);
         const auto second = co_await hasty.call(conflicts_method, request);

@@ -26,7 +26,8 @@ std::vector<std::byte> bytes_of(const codec::frame& frame) {
 codec::hello hello_of_a_stranger() {
     codec::hello mine;
     mine.cluster = "lab";
-    mine.self = {99, 1};
+    mine.node = 99;
+    mine.incarnation = 1;
     mine.nonce.fill(std::byte{7});
     return mine;
 }
@@ -137,7 +138,7 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     heard = co_await say_in_time(door, bytes_of(codec::encode(elsewhere)));
     check_reason(heard, close_reason::other_cluster);
     codec::hello same = hello_of_a_stranger();
-    same.self.node = 1;
+    same.node = 1;
     heard = co_await say_in_time(door, bytes_of(codec::encode(same)));
     check_reason(heard, close_reason::own_node);
 

@@ -1,4 +1,5 @@
 // Raft groups with a peer that has a bug, a disk that was rolled back, or an entry that cannot be applied.
+#include <phoenix/codec/detail/generated/message_list.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/backup.hpp>
 
@@ -94,28 +95,50 @@ struct forging_lab : service_lab {
     return members(nodes);
 }
 
-/// Returns the message with one field of its wire format altered. Throws if the result cannot be read.
+/// Passes a reference to each number in a message to `visit`, except for the bytes of entries.
+template <class Value, class Visit>
+void for_each_number(Value& value, const Visit& visit) {
+    if constexpr (std::is_integral_v<Value>) {
+        visit(value);
+    } else if constexpr (requires { value.emplace_back(); }) {
+        for (auto& each : value) {
+            for_each_number(each, visit);
+        }
+    } else if constexpr (requires { codec::members_of(value); }) {
+        std::apply([&](auto&... each) { (for_each_number(each, visit), ...); }, codec::members_of(value));
+    }
+}
+
+/// Returns the message with one number of its wire format altered, or as another kind of message with the same
+/// numbers. Throws if the result cannot be read.
 [[nodiscard]] message with_altered_field(const message& original, std::mt19937_64& random) {
     codec::raft_steps steps;
     add_step(steps, 1, 1, original);
-    codec::raft_step& step = steps.steps.front();
-    std::uint64_t kind = static_cast<std::uint64_t>(step.kind) - 1;
-    std::uint64_t flags = step.flags;
-    std::vector<std::uint64_t*> fields{&step.from_disk, &step.term,  &step.session,
-                                       &step.round,     &step.index, &step.index_term,
-                                       &step.committed, &kind,       &flags};
-    if (!steps.entries.empty()) {
-        codec::raft_entry& chosen = steps.entries[random() % steps.entries.size()];
-        fields.push_back(&chosen.term);
-        fields.push_back(&chosen.time);
+    std::vector<std::uint64_t> numbers;
+    for_each_number(steps, [&](auto number) { numbers.push_back(number); });
+    if (random() % 9 == 0) {
+        const std::array<decltype(message::body), 12> bodies{
+            append_request(), append_reply(),     append_reply{0, 0, true, {}, {}, {}, false},
+            vote_request(),   vote_reply(),       campaign_request(),
+            proposal(),       proposal_refused(), read_request(),
+            read_reply(),     transfer_request(), change_request()};
+        steps = {};
+        add_step(steps, 1, 1,
+                 {original.from, original.to, original.term, bodies.at(random() % bodies.size())});
+        numbers.resize(numbers.size() + 16);
+    } else {
+        std::uint64_t& field = numbers[random() % numbers.size()];
+        const std::array<std::uint64_t, 8> values{field + 1, field - 1,     field * 1000, field / 1000,
+                                                  0,         term_lead_max, all_ones / 4, all_ones};
+        field = values.at(random() % values.size());
     }
-    std::uint64_t& field = *fields[random() % fields.size()];
-    const std::array<std::uint64_t, 8> values{field + 1, field - 1,     field * 1000, field / 1000,
-                                              0,         term_lead_max, all_ones / 4, all_ones};
-    field = values.at(random() % values.size());
-    step.kind = static_cast<codec::raft_kind>(1 + kind % 11);
-    step.flags = static_cast<std::uint8_t>(flags);
-    return step_reader(steps).next(original.from.node, original.to.node);
+    auto next = numbers.begin();
+    for_each_number(steps, [&]<class Number>(Number& number) { number = static_cast<Number>(*next++); });
+    const codec::frame sent = codec::encode(steps);
+    const auto received = codec::decode<codec::raft_steps>(sent, {});
+    message altered = step_reader(received).next(original.from.node, original.to.node);
+    altered.to = original.to; // the receiver ignores messages for other disks
+    return altered;
 }
 
 /// Runs a group for one heartbeat interval, while node 1 alters a third of its messages. Returns the number of

@@ -64,7 +64,7 @@ private:
         case 4:
             return codec::encode(some<codec::object_offer>(random_));
         default:
-            return codec::testing::some_copies(random_);
+            return codec::encode(some<codec::object_copies>(random_));
         }
     }
 

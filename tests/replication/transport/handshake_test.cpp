@@ -276,7 +276,8 @@ BOOST_AUTO_TEST_CASE(a_peer_without_an_id_or_an_incarnation_is_refused) {
     for (const codec::identity nameless : {codec::identity{0, 1}, codec::identity{1, 0}}) {
         codec::hello wrong;
         wrong.cluster = options.cluster;
-        wrong.self = nameless;
+        wrong.node = nameless.node;
+        wrong.incarnation = nameless.incarnation;
         wrong.nonce.fill(std::byte{1});
         handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
         BOOST_TEST((why_refused(acceptor, codec::encode(wrong)) == close_reason::protocol_violation));
@@ -297,7 +298,7 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
     future.wire_min = codec::wire_version_max + 1;
     future.wire_max = codec::wire_version_max + 2;
     future.cluster = options.cluster;
-    future.self = {1, 1};
+    future.node = future.incarnation = 1;
     handshake first(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST((why_refused(first, codec::encode(future)) == close_reason::wire_version));
     // A peer is accepted if it also supports a version that this node knows.
@@ -308,7 +309,8 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
 
 BOOST_AUTO_TEST_CASE(an_older_peer_is_told_to_upgrade) {
     const handshake_options options = options_of(2);
-    const codec::hello older{.wire_min = 1, .wire_max = 4, .cluster = options.cluster, .self = {1, 1}};
+    const codec::hello older{
+        .wire_min = 1, .wire_max = 4, .cluster = options.cluster, .node = 1, .incarnation = 1};
     handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
     const auto is_clear = [](const handshake_refused& refusal) {
         return refusal.reason() == close_reason::wire_version &&

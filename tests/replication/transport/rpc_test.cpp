@@ -71,10 +71,10 @@ net::task<bool> abandon(net::task<text_result> work) {
     co_return true;
 }
 
-net::task<result<codec::frame>> call_as_admin(test_node* peer) {
+net::task<result<codec::rpc_body>> call_as_admin(test_node* peer) {
     const admin_options options{.cluster = peer->options.cluster, .secret = peer->options.secret};
     admin_client client(peer->machine().here(), options);
-    const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
+    const codec::rpc_body body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
     co_await client.connect(net::endpoint::loopback_v4(7000));
     co_return co_await client.call(echo.name, body);
 }
@@ -228,7 +228,7 @@ BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) 
     const auto receive = [&](const auto& message) {
         calls.receive({}, link, codec::encode(message));
     };
-    const codec::frame value = codec::encode(codec::rpc_value{});
+    const codec::rpc_body value = codec::encode(codec::rpc_value{});
     const subscription serving = calls.serve<codec::rpc_value>({"echo"}, [](const auto&, const auto&) {});
     const codec::rpc_request request{1, "echo", 1s, value};
     receive(request);
@@ -238,17 +238,34 @@ BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) 
     const call_id id = calls.start<codec::commit_reply>(link, {"echo"}, codec::commit_query{}, 1s,
                                                         [&](const result<>& reply) { found = reply; });
     BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number + 1, .body = value}), std::system_error);
-    BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number, .body = value}), std::system_error);
+    const codec::rpc_body garbage(8, std::byte{0xff});
+    BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number, .body = garbage}), std::system_error);
     BOOST_TEST(failed(found, outcome::unknown, errc::protocol_violation));
 }
 
-BOOST_AUTO_TEST_CASE(the_frame_printer_selects_and_shows_the_body_of_a_call) {
-    print_options options;
-    options.kinds = {codec::frame_kind::commit_query};
-    const codec::frame sent =
-        codec::encode(codec::rpc_request{1, "phoenix.commits", 1s, codec::encode(codec::commit_query{4711})});
-    const std::string text = frame_printer(printable_types(), options).print(sent);
-    BOOST_TEST((text.find("phoenix.commits") != text.npos && text.find("4711") != text.npos), text);
+BOOST_AUTO_TEST_CASE(a_call_uses_the_lane_of_its_method_and_the_frame_printer_shows_its_bodies) {
+    constexpr link_id link{1};
+    for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {
+        const wire_method method{.name = "phoenix.commits", .lane = lane};
+        rpc_protocol calls(1, {});
+        calls.link_up({}, link, {.replica = {2, 1}});
+        const subscription serving =
+            calls.serve<codec::commit_query>(method, [&](const rpc_call& call, const auto&) {
+                calls.reply(call.id, codec::commit_reply{815});
+            });
+        calls.start<codec::commit_reply>(link, method, codec::commit_query{4711}, 1s, [](const result<>&) {});
+        protocol_output out;
+        calls.tick({}, out);
+        calls.receive({}, link, out.frames.at(0).frame);
+        calls.tick({}, out);
+        const std::array<std::string_view, 2> bodies{"commit_query length=24 index=4711", "applied=815"};
+        for (std::size_t index = 0; index < bodies.size(); ++index) {
+            const codec::frame& sent = out.frames.at(index).frame;
+            BOOST_TEST((sent.on() == lane));
+            const std::string text = frame_printer(printable_types()).print(sent);
+            BOOST_TEST((text.find(method.name) != text.npos && text.find(bodies[index]) != text.npos), text);
+        }
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cancelled_handler_counts_until_it_has_ended, rpc_lab) {
@@ -264,11 +281,11 @@ BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_h
     const subscription serving = two->rpc().serve(echo, &echo_despite_cancellation);
     rpc_service& calls = *one->rpc().service();
     const link_id link = calls.link_to(2).value();
-    const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
+    const codec::rpc_body body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
     const codec::frame request = codec::encode(codec::rpc_request{7, "echo", 1h, body});
     calls.send(link, request);
     world.run_for(100ms);
-    calls.send(link, codec::encode(codec::rpc_cancel{7}, {}, body.on()));
+    calls.send(link, codec::encode(codec::rpc_cancel{7}));
     calls.send(link, request);
     world.run_for(3s);
     BOOST_TEST(two.has_said("found 7 again"));

@@ -243,7 +243,7 @@ net::task<> claim(net::tls_credentials credentials, std::string cluster, std::ui
     const net::tls_context context(credentials);
     net::stream socket = co_await net::connect(first_node());
     net::tls_stream talk = co_await net::tls_stream::connect_to_any(std::move(socket), context);
-    const codec::frame hello = codec::encode(codec::hello{.cluster = cluster, .self = {id, 1}});
+    const codec::frame hello = codec::encode(codec::hello{.cluster = cluster, .node = id, .incarnation = 1});
     co_await talk.write(hello.bytes());
     codec::frame_reader reader{codec::limits{}};
     for (;;) {

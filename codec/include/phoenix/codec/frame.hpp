@@ -11,6 +11,7 @@
 #pragma once
 
 #include <phoenix/codec/compression.hpp>
+#include <phoenix/codec/detail/generated/frame_kind.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/config.hpp>
 
@@ -27,90 +28,9 @@ static_assert(std::endian::native == std::endian::little,
               "numbers in frames are read in place: expected a little-endian machine");
 
 /// Kinds below 128 are required: a node refuses unknown ones. Kinds from 128 on are optional: a node skips unknown
-/// ones. Applications may use 192 to 255 for their own protocols. Each kind has a row in the table in frame.cpp.
-enum class frame_kind : std::uint8_t {
-    hello = 1,
-    proof = 2,
-    welcome = 3,
-    bye = 4,
-    ping = 5,
-    pong = 6,
-    fragment = 7,
-    ack = 16,
-    batch = 17,
-    batch_part = 18,
-    behind = 19,
-    transfer_request = 20,
-    transfer_begin = 21,
-    transfer_objects = 22,
-    transfer_part = 23,
-    transfer_ack = 24,
-    transfer_end = 25,
-    transfer_cancel = 26,
-    batch_ack = 27,
-    members = 128,
-    state_digest = 129,
-    merkle_request = 130,
-    merkle_reply = 131,
-    object_request = 132,
-    object_copies = 133,
-    object_offer = 134,
-    packed = 135,
-    durable_batches = 136,
-    raft_hello = 137,
-    raft_steps = 138,
-    raft_snapshot = 139,
-    raft_snapshot_ack = 140,
-    packed_batch = 141,
-    packed_objects = 142,
-    ack_request = 143,
-    barrier = 144,
-    watermark = 145,
-    short_batch = 146,
-    short_ack = 147,
-    batch_trace = 148,
-    raft_survey = 149,
-    causal_report = 150,
-    causal_operations = 151,
-    causal_fetch = 152,
-    causal_state = 153,
-    raft_relay = 154,
-    publication = 155,
-    sync_request = 156,
-    clock_readings = 158,
-    raft_member_list = 160,
-    list_status = 161,
-    list_request = 162,
-    rpc_request = 163,
-    rpc_reply = 164,
-    rpc_cancel = 165,
-    presence_owners = 166,
-    presence_neighbours = 167,
-    presence_fetch = 168,
-    presence_page = 169,
-    keyspace_copies = 170,
-    keyspace_frames = 171,
-    keyspace_request = 172,
-    keyspace_reply = 173,
-    short_envelope = 174,
-    rpc_value = 175,
-    compact_ack = 176,
-    batch_subscription = 177,
-    cache_request = 178,
-    cache_reply = 179,
-    cache_revocation = 180,
-    cache_promise = 181,
-    field_schema = 182,
-    commit_query = 183,
-    commit_reply = 184,
-    conflict_request = 185,
-    conflict_reply = 186,
-    client_subscribe = 187,
-    client_objects = 188,
-    client_ack = 189,
-    client_write = 190,
-    client_result = 191,
-};
+/// ones. Applications may use 192 to 255 for their own protocols. The enumerators come from codec/schema, and
+/// docs/reference/wire.md lists them.
+enum class frame_kind : std::uint8_t; // NOLINT(readability-redundant-declaration)
 
 inline constexpr frame_kind first_optional_kind{128};
 inline constexpr frame_kind first_application_kind{192};
@@ -130,8 +50,15 @@ enum class lane : std::uint8_t { control = 0, bulk = 1 };
 [[nodiscard]] std::string_view to_string(frame_kind kind) noexcept;
 [[nodiscard]] std::string_view to_string(compression method) noexcept;
 
-/// Returns the lane for `kind`. Frames of a required kind must use that lane; optional kinds may use either lane.
+/// Returns the usual lane for `kind`.
 [[nodiscard]] lane lane_of(frame_kind kind) noexcept;
+
+namespace detail {
+
+/// True if frames of this kind may use the lane. Most required kinds must use lane_of(); optional ones may use either.
+[[nodiscard]] bool may_use(frame_kind kind, lane on) noexcept;
+
+} // namespace detail
 
 struct frame_header {
     static constexpr std::size_t size = 16;

@@ -94,7 +94,7 @@ public:
 
     /// Calls a method that the node serves for admin clients. The value is the body of the reply, if it has one. A
     /// request that does not fit into a frame is rejected. Throws like ask().
-    [[nodiscard]] net::task<result<codec::frame>> call(std::string_view method, codec::frame body);
+    [[nodiscard]] net::task<result<codec::rpc_body>> call(std::string_view method, codec::rpc_body body);
 
     /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the
     /// connection ends, or if no answer arrives in time. Do not call ask() again after an error.
@@ -302,7 +302,7 @@ private:
 /// A frame is printed if it passes all filters. An empty filter passes everything.
 struct print_options {
     bool is_json = false;
-    /// Also selects frames inside `keyspace_frames`, and the bodies of calls.
+    /// Also selects frames inside `keyspace_frames`.
     std::set<codec::frame_kind> kinds = {};
     /// Selects the frames that contain one of these keys, and hides their other objects.
     std::set<std::string, std::less<>> keys = {};

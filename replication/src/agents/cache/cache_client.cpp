@@ -84,7 +84,7 @@ net::task<std::optional<cache_entry>> cache_client::fetch(std::string key, net::
 
 std::shared_ptr<cache_client::shared_get> cache_client::share_get(const std::string& key) {
     const std::optional<link_id> link = link_to(shared_.owner_of(key));
-    if (!link || *link == own_link || key.size() > codec::cache_key_bytes_max) {
+    if (!link || *link == own_link || key.size() > codec::cache_request::key_bytes_max) {
         return nullptr;
     }
     if (const auto found = gets_.find({*link, key}); found != gets_.end()) {
@@ -173,10 +173,10 @@ net::task<result<>> cache_client::update(codec::cache_request request, net::nano
 }
 
 result<> cache_client::check(const codec::cache_request& request) const {
-    if (request.key.size() > codec::cache_key_bytes_max) {
+    if (request.key.size() > codec::cache_request::key_bytes_max) {
         return result<>::rejected(errc::limit_exceeded,
                                   fmt::format("expected a key of at most {} bytes, found {}",
-                                              codec::cache_key_bytes_max, request.key.size()));
+                                              codec::cache_request::key_bytes_max, request.key.size()));
     }
     if (request.value.size() > shared_.options.value_bytes_max) {
         return result<>::rejected(

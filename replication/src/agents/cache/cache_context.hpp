@@ -64,7 +64,12 @@ struct cache_context {
         return observer != nullptr && observer->watches(key);
     }
 
-    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.cache", options.requests_max}; }
+    /// Replies share the lane of revocations, so that a revocation cannot overtake the reply that grants its lease.
+    [[nodiscard]] wire_method method() const noexcept {
+        return {.name = "phoenix.cache",
+                .calls_max = options.requests_max,
+                .lane = lane_of(codec::cache_revocation::kind)};
+    }
 
     /// Sends a message in order with the replies, so that a revocation follows the reply that has granted its lease.
     template <class Message>

@@ -18,7 +18,7 @@
 
 namespace phoenix::replication::agents {
 
-static_assert(cache_service::key_bytes_max == codec::cache_key_bytes_max);
+static_assert(cache_service::key_bytes_max == codec::cache_request::key_bytes_max);
 
 namespace {
 
@@ -337,7 +337,7 @@ void cache_service::write_metrics(telemetry::metric_writer& out) const {
 void cache_options::validate() const {
     using namespace std::chrono_literals;
     constexpr options_check expect("node_options", "cache.");
-    constexpr std::size_t overhead = detail::cache_store::bytes_of(codec::cache_key_bytes_max, 0);
+    constexpr std::size_t overhead = detail::cache_store::bytes_of(codec::cache_request::key_bytes_max, 0);
     expect(lease >= 10ms && lease <= 1h, "lease", "from 10 ms to 1 h");
     expect(lease_max >= 0s && lease_max <= 1h, "lease_max", "from 0 to 1 h");
     expect(previous_lease >= 0s && previous_lease <= 1h, "previous_lease", "from 0 to 1 h");

@@ -15,7 +15,7 @@ namespace phoenix::replication::agents {
 
 namespace {
 
-constexpr wire_method commit_method{"phoenix.commits"};
+constexpr wire_method commit_method{.name = "phoenix.commits", .lane = codec::lane::control};
 constexpr net::nanoseconds commit_retry_pause = std::chrono::milliseconds(250);
 
 } // namespace

@@ -174,7 +174,7 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
                 {each.group, each.cluster_id, {sent.from, sent.to, sent.term, request->bare_heartbeat()}});
         }
         const std::size_t size = bytes_of(sent);
-        if (backlog > backlog_max && (is_delayed || size > sizeof(codec::raft_step))) {
+        if (backlog > backlog_max && (is_delayed || size > step_bytes)) {
             continue;
         }
         backlog += size;

@@ -1,15 +1,11 @@
 #include "raft/group/wire.hpp"
 
-#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/input_checks.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <memory>
-#include <utility>
 #include <variant>
 
 namespace phoenix::replication::raft {
@@ -17,135 +13,130 @@ namespace phoenix::replication::raft {
 namespace {
 
 using codec::raft_kind;
-using codec::raft_step;
 
-// Bits of raft_step::flags.
-constexpr std::uint8_t is_last = 1;
-constexpr std::uint8_t is_refused = 1;
-constexpr std::uint8_t is_unfit = 2;
-constexpr std::uint8_t is_pre_vote = 1;
-constexpr std::uint8_t is_transfer = 2;
-constexpr std::uint8_t is_granted = 2;
-/// The position of append_request::timeout_bits.
-constexpr int timeout_shift = 3;
-
-[[nodiscard]] std::uint8_t flag(bool is_set, std::uint8_t bit) noexcept {
-    return is_set ? bit : std::uint8_t{0};
-}
-
-/// Copies the fields of a message into a step.
+/// Appends a message to the list for its kind, and returns that kind.
 struct step_writer {
-    raft_step& to;
-    std::vector<codec::raft_entry>& entries;
+    codec::raft_steps& to;
 
-    void add(const entry& from) {
-        entries.push_back({from.term.value, static_cast<std::uint64_t>(from.time.count()),
-                           static_cast<std::uint32_t>(from.kind), from.data.bytes()});
-        ++to.entries;
-    }
-
-    void operator()(const append_request& from) {
-        to.kind = raft_kind::append_request;
-        to.session = from.session;
-        to.round = from.round;
-        to.index = from.previous.value;
-        to.index_term = from.previous_term.value;
-        to.fingerprint = from.fingerprint;
-        to.committed = from.committed.value;
-        to.flags =
-            static_cast<std::uint8_t>(flag(from.is_last, is_last) | from.timeout_bits << timeout_shift);
+    raft_kind operator()(const append_request& from) const {
+        codec::append_entries& made = to.appends.emplace_back();
+        made = {.session = from.session,
+                .round = from.round,
+                .prev_log_index = from.previous.value,
+                .prev_log_term = from.previous_term.value,
+                .leader_commit = from.committed.value,
+                .prev_log_fingerprint = from.fingerprint,
+                .timeout_bits = from.timeout_bits,
+                .is_last = from.is_last};
+        made.entries.reserve(from.entries.size());
         for (const entry& each : from.entries) {
-            add(each);
+            made.entries.push_back({each.term.value, static_cast<std::uint64_t>(each.time.count()),
+                                    static_cast<std::uint8_t>(each.kind), each.data.bytes()});
         }
+        return raft_kind::append_entries;
     }
 
-    void operator()(const append_reply& from) {
-        to.kind = raft_kind::append_reply;
-        to.session = from.session;
-        to.round = from.round;
-        to.index = from.index.value;
-        to.index_term = from.hint_term.value;
-        to.committed = from.hint.value;
-        to.flags = flag(from.is_refused, is_refused) | flag(from.is_unfit, is_unfit);
+    raft_kind operator()(const append_reply& from) const {
+        if (from.is_refused) {
+            to.append_refusals.push_back({from.session, from.round, from.index.value, from.hint.value,
+                                          from.hint_term.value, from.is_unfit});
+            return raft_kind::append_entries_refusal;
+        }
+        to.append_replies.push_back({from.session, from.round, from.index.value, from.is_unfit});
+        return raft_kind::append_entries_reply;
     }
 
-    void operator()(const vote_request& from) {
-        to.kind = raft_kind::vote_request;
-        to.index = from.last.value;
-        to.index_term = from.last_term.value;
-        to.flags = flag(from.is_pre_vote, is_pre_vote) | flag(from.is_transfer, is_transfer);
+    raft_kind operator()(const vote_request& from) const {
+        to.vote_requests.push_back(
+            {from.last.value, from.last_term.value, from.is_pre_vote, from.is_transfer});
+        return raft_kind::request_vote;
     }
 
-    void operator()(const vote_reply& from) {
-        to.kind = raft_kind::vote_reply;
-        to.flags = flag(from.is_pre_vote, is_pre_vote) | flag(from.is_granted, is_granted);
+    raft_kind operator()(const vote_reply& from) const {
+        to.vote_replies.push_back({from.is_pre_vote, from.is_granted});
+        return raft_kind::request_vote_reply;
     }
 
-    void operator()(const campaign_request& from) {
-        to.kind = raft_kind::campaign_request;
-        to.flags = static_cast<std::uint8_t>(from.cause);
+    raft_kind operator()(const campaign_request& from) const {
+        to.timeouts.push_back({static_cast<std::uint8_t>(from.cause)});
+        return raft_kind::timeout_now;
     }
 
-    void operator()(const transfer_request& from) {
-        to.kind = raft_kind::transfer_request;
-        to.session = from.node;
+    raft_kind operator()(const transfer_request& from) const {
+        to.transfers.push_back({from.node});
+        return raft_kind::transfer_leadership;
     }
 
-    void operator()(const change_request& from) {
-        to.kind = raft_kind::change_request;
-        to.session = from.id;
-        to.committed = from.base.value;
-        add({{}, {}, entry_kind::configuration, from.wanted});
+    raft_kind operator()(const change_request& from) const {
+        to.changes.push_back({from.id, from.base.value, from.wanted.bytes()});
+        return raft_kind::change_members;
     }
 
-    void operator()(const proposal& from) {
-        to.kind = raft_kind::proposal;
-        to.session = from.id;
-        add({{}, {}, from.kind, from.data});
+    raft_kind operator()(const proposal& from) const {
+        to.proposals.push_back({from.id, static_cast<std::uint8_t>(from.kind), from.data.bytes()});
+        return raft_kind::propose;
     }
 
-    void operator()(const proposal_refused& from) {
-        to.kind = raft_kind::proposal_refused;
-        to.session = from.id;
-        to.flags = static_cast<std::uint8_t>(from.why);
+    raft_kind operator()(const proposal_refused& from) const {
+        to.proposal_refusals.push_back({from.id, static_cast<std::uint8_t>(from.why)});
+        return raft_kind::propose_refusal;
     }
 
-    void operator()(const read_request& from) {
-        to.kind = raft_kind::read_request;
-        to.session = from.id;
+    raft_kind operator()(const read_request& from) const {
+        to.reads.push_back({from.id});
+        return raft_kind::read_index;
     }
 
-    void operator()(const read_reply& from) {
-        to.kind = raft_kind::read_reply;
-        to.session = from.id;
-        to.index = from.index.value;
-        to.flags = static_cast<std::uint8_t>(from.why);
+    raft_kind operator()(const read_reply& from) const {
+        to.read_replies.push_back({from.id, from.index.value, static_cast<std::uint8_t>(from.why)});
+        return raft_kind::read_index_reply;
     }
 };
 
-void expect_one(const std::vector<entry>& entries, bool is_suitable) {
-    if (!is_suitable) {
-        throw_error(
-            errc::protocol_violation,
-            fmt::format("a request to a Raft leader: expected one entry of a suitable kind, found {} entries",
-                        entries.size()));
+[[nodiscard]] std::vector<entry> copy_entries(std::span<const codec::raft_entry> all) {
+    std::size_t bytes = 0;
+    for (const codec::raft_entry& each : all) {
+        bytes += each.data.size();
     }
+    const auto copy = bytes > 0 ? std::make_shared_for_overwrite<std::byte[]>(bytes) : nullptr;
+    std::byte* end = copy.get();
+    std::vector<entry> entries;
+    entries.reserve(all.size());
+    for (const codec::raft_entry& from : all) {
+        const std::span<const std::byte> data(end, from.data.size());
+        // Not ranges::copy, which copies single bytes in g++ 12.
+        end = std::copy(from.data.begin(), from.data.end(), end);
+        entries.push_back({term(from.term), std::chrono::microseconds(from.time), entry_kind{from.kind},
+                           data.empty() ? shared_bytes() : shared_bytes(copy, data)});
+    }
+    return entries;
+}
+
+[[nodiscard]] append_request to_request(const codec::append_entries& from) {
+    return {.session = from.session,
+            .round = from.round,
+            .previous = log_index(from.prev_log_index),
+            .previous_term = term(from.prev_log_term),
+            .committed = log_index(from.leader_commit),
+            .entries = copy_entries(from.entries),
+            .is_last = from.is_last,
+            .fingerprint = from.prev_log_fingerprint,
+            .timeout_bits = from.timeout_bits};
 }
 
 } // namespace
 
 void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from) {
-    raft_step& made = to.steps.emplace_back();
-    made.group = group;
-    made.cluster_id = cluster_id;
-    made.from_disk = from.from.disk;
-    made.to_disk = from.to.disk;
-    made.term = from.term.value;
-    std::visit(step_writer{made, to.entries}, from.body);
+    to.steps.push_back({.group = group,
+                        .from_disk = from.from.disk,
+                        .to_disk = from.to.disk,
+                        .term = from.term.value,
+                        .cluster_id = cluster_id,
+                        .kind = std::visit(step_writer{to}, from.body)});
 }
 
 std::size_t bytes_of(const message& from) noexcept {
-    std::size_t bytes = sizeof(raft_step);
+    std::size_t bytes = step_bytes;
     if (const auto* const request = std::get_if<append_request>(&from.body)) {
         for (const entry& each : request->entries) {
             bytes += each.cost();
@@ -158,97 +149,66 @@ std::size_t bytes_of(const message& from) noexcept {
     return bytes;
 }
 
-std::vector<entry> step_reader::take_entries(std::uint32_t count) {
-    const std::span<const codec::raft_entry> own = std::span(all_.entries).subspan(entry_, count);
-    entry_ += count;
-    std::size_t bytes = 0;
-    for (const codec::raft_entry& each : own) {
-        bytes += each.data.size();
-    }
-    const auto copy = bytes > 0 ? std::make_shared_for_overwrite<std::byte[]>(bytes) : nullptr;
-    std::byte* end = copy.get();
-    std::vector<entry> taken;
-    taken.reserve(count);
-    for (const codec::raft_entry& from : own) {
-        const std::span<const std::byte> data(end, from.data.size());
-        // Not ranges::copy, which copies single bytes in g++ 12.
-        end = std::copy(from.data.begin(), from.data.end(), end);
-        if (from.kind > 0xFF) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("a Raft entry: expected a kind of at most 255, found {}", from.kind));
-        }
-        taken.push_back({term(from.term), std::chrono::microseconds(from.time),
-                         static_cast<entry_kind>(from.kind),
-                         data.empty() ? shared_bytes() : shared_bytes(copy, data)});
-    }
-    return taken;
+message step_reader::next(node_id sender, node_id receiver) {
+    const codec::raft_step& from = all_.steps[step_++];
+    return {{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), next_body(from.kind)};
 }
 
-message step_reader::next(node_id sender, node_id receiver) {
-    const raft_step& from = all_.steps[step_++];
-    if (from.kind != raft_kind::append_request && from.kind != raft_kind::proposal &&
-        from.kind != raft_kind::change_request) {
-        expect_between("an entry count", 0, 0, from.entries);
+decltype(message::body) step_reader::next_body(raft_kind kind) {
+    const std::size_t index = taken_[static_cast<std::size_t>(kind)]++;
+    switch (kind) {
+    case raft_kind::append_entries:
+        return to_request(all_.appends[index]);
+    case raft_kind::append_entries_reply: {
+        const auto& from = all_.append_replies[index];
+        return append_reply{from.session, from.round, false,        log_index(from.match_index),
+                            {},           {},         from.is_unfit};
     }
-    std::vector<entry> entries = take_entries(from.entries);
-    message made{{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), campaign_request()};
-    const auto why = static_cast<refusal>(from.flags);
-    const auto has = [&](std::uint8_t bit) {
-        return (from.flags & bit) != 0;
-    };
-    switch (from.kind) {
-    case raft_kind::append_request:
-        made.body = append_request{.session = from.session,
-                                   .round = from.round,
-                                   .previous = log_index(from.index),
-                                   .previous_term = term(from.index_term),
-                                   .committed = log_index(from.committed),
-                                   .entries = std::move(entries),
-                                   .is_last = has(is_last),
-                                   .fingerprint = from.fingerprint,
-                                   .timeout_bits = static_cast<std::uint8_t>(from.flags >> timeout_shift)};
-        break;
-    case raft_kind::append_reply:
-        made.body = append_reply{.session = from.session,
-                                 .round = from.round,
-                                 .is_refused = has(is_refused),
-                                 .index = log_index(from.index),
-                                 .hint = log_index(from.committed),
-                                 .hint_term = term(from.index_term),
-                                 .is_unfit = has(is_unfit)};
-        break;
-    case raft_kind::vote_request:
-        made.body =
-            vote_request{log_index(from.index), term(from.index_term), has(is_pre_vote), has(is_transfer)};
-        break;
-    case raft_kind::vote_reply:
-        made.body = vote_reply{has(is_pre_vote), has(is_granted)};
-        break;
-    case raft_kind::campaign_request:
-        made.body = campaign_request{static_cast<election_cause>(from.flags)};
-        break;
-    case raft_kind::transfer_request:
-        made.body = transfer_request{node_id(from.session)};
-        break;
-    case raft_kind::change_request:
-        expect_one(entries, entries.size() == 1 && entries.front().kind == entry_kind::configuration);
-        made.body = change_request{from.session, log_index(from.committed), std::move(entries.front().data)};
-        break;
-    case raft_kind::proposal:
-        expect_one(entries, entries.size() == 1 && entries.front().kind >= first_group_kind);
-        made.body = proposal{from.session, entries.front().kind, std::move(entries.front().data)};
-        break;
-    case raft_kind::proposal_refused:
-        made.body = proposal_refused{from.session, why};
-        break;
-    case raft_kind::read_request:
-        made.body = read_request{from.session};
-        break;
-    case raft_kind::read_reply:
-        made.body = read_reply{from.session, log_index(from.index), why};
+    case raft_kind::append_entries_refusal: {
+        const auto& from = all_.append_refusals[index];
+        return append_reply{from.session,
+                            from.round,
+                            true,
+                            log_index(from.prev_log_index),
+                            log_index(from.hint_index),
+                            term(from.hint_term),
+                            from.is_unfit};
+    }
+    case raft_kind::request_vote: {
+        const auto& from = all_.vote_requests[index];
+        return vote_request{log_index(from.last_log_index), term(from.last_log_term), from.is_pre_vote,
+                            from.is_transfer};
+    }
+    case raft_kind::request_vote_reply: {
+        const auto& from = all_.vote_replies[index];
+        return vote_reply{from.is_pre_vote, from.vote_granted};
+    }
+    case raft_kind::change_members: {
+        const auto& from = all_.changes[index];
+        return change_request{from.id, log_index(from.base_index), shared_bytes::copy_of(from.configuration)};
+    }
+    case raft_kind::propose_refusal: {
+        const auto& from = all_.proposal_refusals[index];
+        return proposal_refused{from.id, refusal{from.reason}};
+    }
+    case raft_kind::read_index_reply: {
+        const auto& from = all_.read_replies[index];
+        return read_reply{from.id, log_index(from.index), refusal{from.reason}};
+    }
+    case raft_kind::propose: {
+        const auto& from = all_.proposals[index];
+        expect_between("the kind of a proposal", static_cast<std::uint8_t>(first_group_kind), 0xFF,
+                       from.kind);
+        return proposal{from.id, entry_kind{from.kind}, shared_bytes::copy_of(from.data)};
+    }
+    case raft_kind::timeout_now:
+        return campaign_request{static_cast<election_cause>(all_.timeouts[index].cause)};
+    case raft_kind::transfer_leadership:
+        return transfer_request{node_id(all_.transfers[index].target)};
+    case raft_kind::read_index:
         break;
     }
-    return made;
+    return read_request{all_.reads[index].id};
 }
 
 } // namespace phoenix::replication::raft

@@ -6,6 +6,7 @@
 
 #include "raft/consensus/message.hpp"
 
+#include <array>
 #include <cstdint>
 #include <vector>
 
@@ -13,6 +14,9 @@ namespace phoenix::replication::raft {
 
 /// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
 void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from);
+
+/// The approximate size of a message without entries in a frame.
+inline constexpr std::size_t step_bytes = sizeof(codec::raft_step) + 48;
 
 /// Returns the approximate size of a message in a frame.
 [[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
@@ -29,11 +33,12 @@ public:
     [[nodiscard]] message next(node_id sender, node_id receiver);
 
 private:
-    [[nodiscard]] std::vector<entry> take_entries(std::uint32_t count);
+    [[nodiscard]] decltype(message::body) next_body(codec::raft_kind kind);
 
     const codec::raft_steps& all_;
     std::size_t step_ = 0;
-    std::size_t entry_ = 0;
+    /// The number of messages of each kind that were read.
+    std::array<std::size_t, codec::raft_steps::kind_count> taken_ = {};
 };
 
 } // namespace phoenix::replication::raft

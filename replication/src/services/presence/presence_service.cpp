@@ -670,7 +670,7 @@ void presence_service::update_neighbours(net::monotonic_time now) {
     }
     std::ranges::sort(heard);
     // Leaving out a neighbour is safe: its heartbeats then also arrive through other peers.
-    heard.resize(std::min(heard.size(), codec::presence_rows_max));
+    heard.resize(std::min(heard.size(), codec::presence_neighbours::processes_max));
     if (heard != neighbours_) {
         neighbours_ = std::move(heard);
         for (auto& [link, each] : links_) {
@@ -727,7 +727,7 @@ void presence_service::send_rows(net::monotonic_time now, link_id link, link_sta
              .age_ms = static_cast<std::uint32_t>((now - owner.heard) / std::chrono::milliseconds(1)),
              .flags = (owner.has_left ? codec::presence_owner::has_left : 0) |
                       (is_routed ? 0 : codec::presence_owner::no_route)});
-        if (message.rows.size() == codec::presence_rows_max) {
+        if (message.rows.size() == codec::presence_owners::rows_max) {
             out.send(link, codec::encode(std::exchange(message, {}), frames_));
         }
     }

@@ -1,4 +1,4 @@
-// Decodes payloads into messages. The reverse, encode(), is declared beside each message.
+// Decodes payloads into messages. codec/schema/generate.py makes the messages, and encode() for each.
 //
 //   const ping asked = decode<ping>(received, bounds);
 //   peer.queue(encode(pong{asked.token}));
@@ -11,8 +11,12 @@
 
 #include <cstddef>
 #include <span>
+#include <vector>
 
 namespace phoenix::codec {
+
+/// The result of encode() for a message without a kind: a FlatBuffer for an `rpc_request` or `rpc_reply`.
+using rpc_body = std::vector<std::byte>;
 
 /// Precondition: `payload` is aligned to 8 bytes. The messages of batch.hpp are views into the payload.
 template <class Message>

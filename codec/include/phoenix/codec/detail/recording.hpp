@@ -10,13 +10,11 @@
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>
+#include <phoenix/codec/detail/generated/recording.hpp>
 
 #include <cstddef>
-#include <cstdint>
-#include <map>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
 
 namespace phoenix::codec {
@@ -24,50 +22,17 @@ namespace phoenix::codec {
 /// Limits that admit the frames of any node.
 inline constexpr limits recording_limits{.frame_bytes_max = 256 * 1024 * 1024};
 
-struct recording_start {
-    static constexpr frame_kind kind{192};
-
-    std::uint64_t node = 0;
-    /// The names of the node's types, by their ids.
-    std::map<std::uint64_t, std::string> types = {};
-};
-
-struct recording_note {
-    static constexpr frame_kind kind{193};
-
-    /// The machine's wall time, in microseconds since 1970 UTC.
-    std::uint64_t wall_us = 0;
-    /// The number of the connection, from 1 in each run of the node.
-    std::uint64_t link = 0;
-    /// The node id that the peer has claimed in its hello; 0 before that.
-    std::uint64_t peer = 0;
-    bool is_sent = false;
-    /// True if redact() was applied to the frame.
-    bool is_redacted = false;
-    /// The peer's address. Only the notes up to the peer's hello have it.
-    std::string address = {};
-    /// If this is not 0, that many frames are missing from `wall_us` on, and no frame follows the note.
-    std::uint64_t dropped = 0;
-};
-
-[[nodiscard]] frame encode(const recording_start& message);
-[[nodiscard]] frame encode(const recording_note& message);
-
-/// True if the field is computed from the cluster's secret, so that guesses of the secret can be tested against it.
-[[nodiscard]] bool depends_on_secret(frame_kind kind, std::string_view field) noexcept;
+/// True if a field of a table, or of its structs, is computed from the cluster's secret, so that guesses of the secret
+/// can be tested against it.
+[[nodiscard]] bool depends_on_secret(std::string_view table, std::string_view field) noexcept;
 
 /// True if frames of this kind can contain such fields.
 [[nodiscard]] bool depends_on_secret(frame_kind kind) noexcept;
 
-/// True for the kinds that contain other frames.
+/// True for the kinds that contain other messages.
 [[nodiscard]] constexpr bool is_envelope(frame_kind kind) noexcept {
     return kind == frame_kind::keyspace_frames || kind == frame_kind::rpc_request ||
            kind == frame_kind::rpc_reply;
-}
-
-/// True if the field consists of whole frames.
-[[nodiscard]] constexpr bool holds_frames(frame_kind kind, std::string_view field) noexcept {
-    return is_envelope(kind) && (field == "frames" || field == "body");
 }
 
 /// Returns a copy with zeros in the fields that depend on the secret. A malformed payload becomes all zeros.

@@ -1,8 +1,10 @@
 // Reads the fields of any message by their names in the schemas, for tools that handle all kinds alike.
 //
 //   if (has_table(received.kind()))
-//       for (const reflected_field& field : reflect(received.kind(), received.payload()))
+//       for (const reflected_field& field : reflect(to_string(received.kind()), received.payload()))
 //           std::cout << field.name() << '\n';
+//
+// Tables are named like their C++ structs: `batch_part` for BatchPart.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -35,7 +37,7 @@ public:
     [[nodiscard]] std::vector<reflected_field> children() const;
 
 private:
-    friend std::vector<reflected_field> reflect(frame_kind kind, std::span<const std::byte> payload);
+    friend std::vector<reflected_field> reflect(std::string_view table, std::span<const std::byte> payload);
 
     /// Describes field `index` of `parent`, a flatbuffers::TypeTable. The caller sets `bytes_`.
     reflected_field(const void* parent, std::size_t index);
@@ -53,7 +55,21 @@ private:
 [[nodiscard]] bool has_table(frame_kind kind);
 
 /// Returns the fields that are present, in the order of the schema. Verifies the FlatBuffer, but not the rules of its
-/// message. Throws errc::malformed_message, also if the kind has no table. `payload` must be aligned to 8 bytes.
-[[nodiscard]] std::vector<reflected_field> reflect(frame_kind kind, std::span<const std::byte> payload);
+/// message. Throws errc::malformed_message, also if there is no such table. `payload` must be aligned to 8 bytes.
+[[nodiscard]] std::vector<reflected_field> reflect(std::string_view table,
+                                                   std::span<const std::byte> payload);
+
+/// Returns the table of the body of an `rpc_request` or `rpc_reply`, which has these fields.
+[[nodiscard]] std::string_view body_table(frame_kind envelope, std::span<const reflected_field> fields);
+
+/// The place of the end positions that divide a pool into the parts of its rows.
+struct pool_ends {
+    /// A list of these positions, or of structs; empty if the field is no pool of such a list.
+    std::string_view list = {};
+    /// The field of these structs that holds the position.
+    std::string_view member = {};
+};
+
+[[nodiscard]] pool_ends ends_of(std::string_view table, std::string_view pool) noexcept;
 
 } // namespace phoenix::codec
