@@ -21,7 +21,7 @@ namespace phoenix::replication::detail {
 class placed_shards;
 
 /// The room that the frames of a placed shard leave for an envelope, or for a reply to an admin client, in bytes.
-inline constexpr std::uint32_t outer_frame_overhead = 144;
+inline constexpr std::uint32_t outer_frame_overhead = 176;
 
 /// Returns the options of a placed shard's replicator, given those of the node.
 [[nodiscard]] delta_options placed_delta_options(delta_options node, std::size_t log_bytes_max) noexcept;
