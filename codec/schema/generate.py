@@ -244,7 +244,9 @@ def define_encode(table):
               f'require_at_most("{name} in bytes", bounds.frame_bytes_max, size);',
               f"message_builder out({label}, bounds, size);"]
     lines += ["out.set_lane(on);"] * (table.attributes.get("lane") == "either")
-    lines += [f"{each.name}_column.reserve(out.flat());" for each in lists]
+    lines += [f"const auto {each.name}_text = out.text(message.{member_name(each)});" for each in table.fields
+              if each.type == "string"]
+    lines += [f"reserve_columns(out.flat(), {', '.join(each.name + '_column' for each in lists)});"] * bool(lists)
     arguments = ["out.flat()"]
     for each in table.fields:
         value = "message." + member_name(each)
@@ -252,7 +254,6 @@ def define_encode(table):
             lines += [write_list(value, each, table) + ";"] * (each in members(table))
             arguments.append(f"{each.name}_column.offset()")
         elif each.type == "string":
-            lines.append(f"const auto {each.name}_text = out.text({value});")
             arguments.append(f"{each.name}_text")
         elif SCHEMAS.type_of(each, "struct"):
             lines.append(f"const auto {each.name}_struct = {write_element(value, each, table, 1)};")
@@ -316,7 +317,8 @@ def define_read(table):
             values.append(read_element(value, each, table, 1))
     lines += block(f"{name} message", [each + "," for each in values], "};")
     lines += [*(f"{each}_column.finish();" for each in pools), "check_fields(message, bounds);", "return message;"]
-    return block(f"{name} {name}::{READ}", lines)
+    # Without inlining, each list costs several calls, even if it is absent.
+    return block("[[gnu::flatten]] " * ("hot" in table.attributes) + f"{name} {name}::{READ}", lines)
 
 
 # --- Lists for generic code.

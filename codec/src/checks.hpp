@@ -14,11 +14,13 @@
 namespace phoenix::codec::detail {
 
 /// Throws errc::malformed_message: "where: expected ..., found ...".
-[[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected,
-                                    std::string_view found);
-[[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected, std::uint64_t found);
+[[noreturn, gnu::cold, gnu::noinline]] void refuse(std::string_view where, std::string_view expected,
+                                                   std::string_view found);
+[[noreturn, gnu::cold, gnu::noinline]] void refuse(std::string_view where, std::string_view expected,
+                                                   std::uint64_t found);
 
-[[noreturn, gnu::cold]] void refuse_limit(std::string_view where, std::uint64_t most, std::uint64_t found);
+[[noreturn, gnu::cold, gnu::noinline]] void refuse_limit(std::string_view where, std::uint64_t most,
+                                                         std::uint64_t found);
 
 inline void require_at_most(std::string_view where, std::uint64_t most, std::uint64_t found) {
     if (found > most) [[unlikely]] {

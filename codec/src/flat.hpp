@@ -111,7 +111,7 @@ private:
 [[nodiscard]] flatbuffers::Verifier make_verifier(std::string_view table, std::span<const std::byte> payload,
                                                   const limits& bounds);
 
-[[noreturn, gnu::cold]] void refuse_buffer(std::string_view table, std::size_t size);
+[[noreturn, gnu::cold, gnu::noinline]] void refuse_buffer(std::string_view table, std::size_t size);
 
 template <class Table>
 [[nodiscard]] const Table& verified(std::string_view table, std::span<const std::byte> payload,
@@ -210,7 +210,7 @@ struct lists_writer {
 
 // --- For the code that generate.py writes.
 
-/// A vector that is written in place. Pass all its parts to count(), call reserve(), and pass them to append().
+/// A vector that is written in place. Pass all its parts to count(), call reserve_columns(), and pass them to append().
 template <class Element>
 class column_writer {
 public:
@@ -221,15 +221,19 @@ public:
 
     [[nodiscard]] std::size_t bytes() const noexcept { return size_ * sizeof(Element); }
 
-    void reserve(flatbuffers::FlatBufferBuilder& builder) {
-        builder_ = &builder;
+    /// Places the vector before the last `used` bytes of the buffer, and adds its own.
+    void place(std::size_t& used) noexcept {
         if (size_ > 0) {
-            // For other elements than bytes, the builder's signature and its alignment differ between versions.
-            builder.PreAlign(bytes(), alignof(Element));
-            std::uint8_t* first = nullptr;
-            offset_ = builder.CreateUninitializedVector(bytes(), &first).o;
-            flatbuffers::WriteScalar(first - sizeof(flatbuffers::uoffset_t),
-                                     static_cast<flatbuffers::uoffset_t>(size_));
+            constexpr std::size_t alignment = std::max(alignof(Element), sizeof(flatbuffers::uoffset_t));
+            used = (used + bytes() + alignment - 1) / alignment * alignment + sizeof(flatbuffers::uoffset_t);
+            offset_ = static_cast<flatbuffers::uoffset_t>(used);
+        }
+    }
+
+    void open(std::uint8_t* buffer_end) noexcept {
+        if (size_ > 0) {
+            flatbuffers::WriteScalar(buffer_end - offset_, static_cast<flatbuffers::uoffset_t>(size_));
+            elements_ = buffer_end - offset_ + sizeof(flatbuffers::uoffset_t);
         }
     }
 
@@ -256,22 +260,35 @@ public:
     }
 
 private:
-    void copy(const void* from, std::size_t elements) {
+    [[gnu::always_inline]] void copy(const void* from, std::size_t elements) {
         PHOENIX_ASSERT(elements <= size_ - end_, "each part of a column was counted", elements, size_, end_);
         if (elements > 0) {
-            // The builder may have moved its memory since reserve(). Its offsets count from the end.
-            std::uint8_t* const vector = builder_->GetCurrentBufferPointer() + builder_->GetSize() - offset_;
-            std::memcpy(vector + sizeof(flatbuffers::uoffset_t) + end_ * sizeof(Element), from,
-                        elements * sizeof(Element));
+            std::memcpy(elements_ + end_ * sizeof(Element), from, elements * sizeof(Element));
             end_ += static_cast<std::uint32_t>(elements);
         }
     }
 
-    flatbuffers::FlatBufferBuilder* builder_ = nullptr;
+    std::uint8_t* elements_ = nullptr;
     std::size_t size_ = 0;
     flatbuffers::uoffset_t offset_ = 0;
     std::uint32_t end_ = 0;
 };
+
+/// Makes room for all columns of a message in one step, which is far cheaper than a vector at a time. Add nothing else to
+/// the builder until they are written, since it could move its memory.
+template <class... Elements>
+void reserve_columns(flatbuffers::FlatBufferBuilder& builder, column_writer<Elements>&... columns) {
+    std::size_t used = builder.GetSize();
+    (columns.place(used), ...);
+    if (used > builder.GetSize()) {
+        const std::size_t bytes = used - builder.GetSize() - sizeof(flatbuffers::uoffset_t);
+        std::uint8_t* room = nullptr;
+        builder.CreateUninitializedVector(bytes, &room);
+        // The padding between the columns is sent, too.
+        std::memset(room, 0, bytes);
+        (columns.open(builder.GetCurrentBufferPointer() + used), ...);
+    }
+}
 
 /// Hands out the parts of a pool. Parts cannot overlap, so the size of a decoded message is bounded by its payload.
 template <class Element>
@@ -308,9 +325,9 @@ template <class Struct>
 template <class Element, class Convert>
 [[nodiscard]] auto converted(std::span<const Element> elements, Convert convert) {
     std::vector<std::invoke_result_t<Convert, const Element&>> all;
-    all.reserve(elements.size());
-    for (const Element& each : elements) {
-        all.push_back(convert(each));
+    if (!elements.empty()) {
+        all.resize(elements.size());
+        std::ranges::transform(elements, all.begin(), convert);
     }
     return all;
 }

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <array>
 #include <functional>
+#include <numeric>
 #include <tuple>
 
 namespace phoenix::codec::detail {
@@ -105,7 +106,8 @@ void check(const hello& message, const limits& /*bounds*/) {
 void check(const welcome& message, const limits& /*bounds*/) {
     require_at_least("welcome.frame_bytes_max", 1024, message.frames.frame_bytes_max);
     if (message.window_bytes < message.frames.frame_bytes_max) {
-        refuse("welcome.window_bytes", fmt::format("frame_bytes_max ({}) or more", message.frames.frame_bytes_max),
+        refuse("welcome.window_bytes",
+               fmt::format("frame_bytes_max ({}) or more", message.frames.frame_bytes_max),
                message.window_bytes);
     }
     std::string_view previous;
@@ -243,16 +245,16 @@ void check(const raft_steps& message, const limits& /*bounds*/) {
         refuse("raft_steps.steps", "at least one step", "none");
     }
     // In the order of raft_kind.
-    const std::array sizes{
+    std::array left{
         message.appends.size(),           message.append_replies.size(), message.append_refusals.size(),
         message.vote_requests.size(),     message.vote_replies.size(),   message.timeouts.size(),
         message.transfers.size(),         message.changes.size(),        message.proposals.size(),
         message.proposal_refusals.size(), message.reads.size(),          message.read_replies.size()};
-    std::array<std::size_t, raft_steps::kind_count> steps{};
+    static_assert(left.size() == raft_steps::kind_count);
     for (const raft_step& each : message.steps) {
-        ++steps[static_cast<std::size_t>(each.kind)];
+        --left[static_cast<std::size_t>(each.kind)];
     }
-    if (steps != sizes) [[unlikely]] {
+    if (std::reduce(left.begin(), left.end(), std::size_t{0}, std::bit_or()) != 0) [[unlikely]] {
         refuse("raft_steps", "one message for each step, in the list for its kind", "other numbers");
     }
 }
