@@ -11,10 +11,10 @@
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
 #include "range_reconciliation.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"
 #include "shard/repair/state_index.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <array>
 #include <chrono>

@@ -21,7 +21,7 @@
 #include "../codec/random_frames.hpp"
 #include "../codec/read_again.hpp"
 #include "hearsay.hpp"
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 #include "transport/handshake.hpp"
 
 #include <algorithm>

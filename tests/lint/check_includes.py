@@ -26,7 +26,10 @@ LAYERS = (
     ("raft",),
     ("shard/store",),
     ("shard/progress",),
-    ("shard/delta shard/transfer shard/rejoin", "shard/repair"),
+    ("shard/delta", "shard/repair"),
+    ("shard/rejoin",),
+    ("shard/transfer",),
+    ("shard/replicator",),
     ("shard/persistence",),
     ("shard/gc", "shard/consistency"),
     ("shard",),
@@ -55,7 +58,7 @@ def layer_of(path):
     while folder:
         for rank, names in enumerate(LAYERS):
             for name in names:
-                if folder in name.split():
+                if folder == name:
                     return rank, name
         folder = posixpath.dirname(folder)
     return None

@@ -1,5 +1,6 @@
 #include "keyspace/request_server.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
@@ -143,6 +144,7 @@ std::optional<codec::keyspace_reply> request_server::finish(net::monotonic_time 
     if (!is_read) {
         issue_token(open);
     } else if (!shard_.serves() || open.source != shard_.copy()->data().self()) {
+        // A reload may have dropped the state that met the token. Unlike a write, a read can be repeated elsewhere.
         return moving_reply();
     }
     codec::keyspace_reply reply = count(open);
@@ -169,6 +171,8 @@ std::optional<codec::keyspace_reply> request_server::finish(net::monotonic_time 
 }
 
 codec::keyspace_reply request_server::count(open_request& open) {
+    PHOENIX_ASSERT(open.has_begun && shard_.copy() != nullptr,
+                   "a level is counted on the copy that took the request");
     replication::detail::shard& data = shard_.copy()->data();
     const consistency_level count = consistency_level::nodes(open.request.copies);
     const consistency_level wanted = open.request.is_durable ? count.durable() : count;

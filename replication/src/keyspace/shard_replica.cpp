@@ -28,6 +28,68 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 
 } // namespace
 
+// --- When a copy may serve.
+//
+// **A copy serves reads and writes if it is open, and its node is responsible for the shard.** Otherwise, the caller is
+// sent elsewhere. A replica is responsible. A former replica stands in while it is still *counted* (it may have
+// confirmed writes: quorum_rules.hpp) and sees no open replica, so that a move causes no outage. No node is
+// responsible while it stops or leaves the cluster, or once it has begun to hand its copy over.
+//
+// **A copy opens once it has caught up with the copies that it can reach, and has evidence that it lacks no confirmed
+// write.** Every copy begins closed. The evidence depends on its past:
+//
+// - *After a restart with an intact disk*, a counted copy is its own evidence, as in Raft. It waits for absent members
+//   only until the load timeout, to fetch the writes that were not durable yet.
+// - *After a move*, the new copy has nothing. It needs the answers of a quorum of the counted copies, or of all holders
+//   (shard_quorum::may_open). It waits for them without a limit, unless the keyspace is a cache.
+// - *After an emptied or damaged disk*, or a restart without one, it needs the same. This copy may have confirmed
+//   writes that it has lost. If it opened at once, it could complete a majority in which no copy has them.
+//
+// An open copy closes again if it turns out to be stale (shard/rejoin/rejoiner.hpp). So does one that may have
+// missed confirmed writes, such as a retired copy whose node becomes a replica again.
+//
+// **Serving is not confirming.** At the level `local`, the serving copy answers alone, and may lag. For any other
+// level, it counts copies (request_server::count):
+//
+// - *A write* counts the open copies that have it and are `confirming`. A new copy serves at once, but becomes
+//   `confirming` only when a quorum knows of it. Otherwise, a later read could overlook it (shard_quorum::count_write).
+// - *A majority read* waits until this copy has everything that a quorum of open, counted copies had after the read
+//   began. These overlap every majority that has confirmed a write (shard_quorum::count_read).
+//
+// The ordinary objects have a copy on every node, and simpler rules. The node's own program may read and write them
+// even while it loads. The copy serves clients, and counts towards a read barrier, only once it has caught up
+// (shard/progress/loading.hpp). Without data of its own, it needs evidence for that, too (start_evidence.hpp).
+
+bool shard_replica::serves() const noexcept {
+    return stage() == copy_stage::loaded && is_responsible();
+}
+
+bool shard_replica::is_responsible() const noexcept {
+    if (space_.shared.is_retiring || is_departing()) {
+        return false;
+    }
+    return is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer());
+}
+
+bool shard_replica::may_finish_loading() {
+    // After this, the shard catches up with all its channels, and opens. It would miss a copy that has no channel.
+    const auto lacks_channel = [this](const auto& each) {
+        return each.second.has_data() && !copy_->channels().contains(each.first);
+    };
+    if (stage() != copy_stage::loading || !space_.shared.has_started ||
+        std::ranges::any_of(peers_, lacks_channel)) {
+        return false;
+    }
+    const bool is_late = load_deadline_ <= space_.shared.node.loop->now();
+    return (is_intact() && (space_.awaited.empty() || is_late)) || quorum_->may_open(is_late);
+}
+
+bool shard_replica::is_intact() const {
+    const std::optional<batch_vector>& needed = std::get<filled>(life_).intact_with;
+    return needed && needed->leq(copy_->data().delta().joined()) &&
+           quorum_->is_counted(space_.shared.self.node);
+}
+
 // --- Input.
 
 void shard_replica::reassign(net::monotonic_time now) {
@@ -66,7 +128,7 @@ void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
         copy_->close_channel(now, link);
         quorum_->restart();
     }
-    if (source_ && source_->link == link) {
+    if (const source* const from = find_source(); from != nullptr && from->link == link) {
         release_source();
     }
     peers_.erase(link);
@@ -79,7 +141,8 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
         quorum_->restart();
     }
     // A newcomer begins empty, and loads from this copy. One with data shows that this node has lost an earlier copy.
-    if (has_opened_alone_ && before == copy_stage::absent && peers_.at(link).has_data()) {
+    if (is<filled>() && std::get<filled>(life_).has_opened_alone && before == copy_stage::absent &&
+        peers_.at(link).has_data()) {
         close(now);
     }
     if (theirs.serves) {
@@ -98,7 +161,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     if (copy_ == nullptr) {
         return;
     }
-    if (source_) {
+    if (find_source() != nullptr) {
         count_moved(now, envelope.frames.size());
     }
     const bool was_incomplete = copy_->is_incomplete();
@@ -113,7 +176,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
 // --- Ticks.
 
 net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
-    if (is_replica_ && copy_ == nullptr && !is_dropping_) {
+    if (is_replica_ && is<no_copy>()) {
         create_copy(now);
     }
     if (copy_ != nullptr) {
@@ -153,23 +216,24 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
 
 void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
     if (is_replica_ && stage() == copy_stage::empty) {
-        advance_empty(now);
+        advance_filling(now);
     } else {
         release_source();
     }
     update_members(now);
     update_channels(now);
-    const service_state& shared = space_.shared;
     if (counts_here()) {
         quorum_->advance(now);
-        has_opened_alone_ = has_opened_alone_ && quorum_->counted().size() <= 1;
+        bool& is_alone = std::get<filled>(life_).has_opened_alone;
+        is_alone = is_alone && quorum_->counted().size() <= 1;
     }
-    if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ && !source_) {
+    if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ &&
+        find_source() == nullptr) {
         warn_of_absent_holders();
     }
-    if (is_replica_ || !shared.has_started || shared.is_retiring ||
-        (!is_empty_ && (quorum_->is_counted(shared.self.node) || !has_loaded_peer()))) {
-        if (std::exchange(departure_, std::nullopt)) {
+    if (must_keep_copy()) {
+        if (is_departing()) {
+            std::get<filled>(life_).departure.reset();
             copy_->data().accept_writes();
         }
     } else if (is_handed_over() && !is_in_use) {
@@ -188,22 +252,20 @@ void shard_replica::create_copy(net::monotonic_time now) {
 }
 
 void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
+    PHOENIX_ASSERT(is<no_copy>(), "a node has one copy of a shard, also on its disk", number_, life_.index());
+    life_ = filling{};
     incarnation_ = placed->data.self().incarnation;
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
     quorum_.emplace(space_, number_, *copy_, peers_, replicas_);
-    intact_with_.reset();
-    is_running_ = has_opened_alone_ = has_warned_ = false;
-    is_empty_ = true;
+    is_running_ = has_warned_ = false;
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }
 
 void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     host(now, std::move(placed));
-    is_empty_ = false;
-    if (copy_->data().disk()->is_filled()) {
-        intact_with_.emplace();
-    }
+    life_ = filled{.intact_with =
+                       copy_->data().disk()->is_filled() ? std::optional(batch_vector()) : std::nullopt};
 }
 
 void shard_replica::watch_identity(net::monotonic_time now) {
@@ -236,8 +298,8 @@ void shard_replica::watch_identity(net::monotonic_time now) {
 }
 
 void shard_replica::renew_incarnation() {
-    if (intact_with_) {
-        intact_with_->merge(copy_->data().delta().joined());
+    if (filled* const own = std::get_if<filled>(&life_); own != nullptr && own->intact_with) {
+        own->intact_with->merge(copy_->data().delta().joined());
     }
     overtake(0);
 }
@@ -252,50 +314,56 @@ void shard_replica::overtake(std::uint64_t highest) {
 
 // --- Loading.
 
-bool shard_replica::has_waited(net::monotonic_time now) const noexcept {
-    return space_.awaited.empty() || load_deadline_ <= now;
-}
-
 void shard_replica::close(net::monotonic_time now) {
-    intact_with_.reset();
-    has_opened_alone_ = false;
+    if (filled* const own = std::get_if<filled>(&life_)) {
+        own->intact_with.reset();
+        own->has_opened_alone = false;
+    }
     if (!copy_->data().is_stopping()) {
         copy_->data().suspend();
         copy_->data().life().begin(now);
     }
 }
 
-void shard_replica::advance_empty(net::monotonic_time now) {
+void shard_replica::advance_filling(net::monotonic_time now) {
     // Otherwise, another node could take the shard for empty while this one stores its data.
     if (!quorum_->is_recorded() && !space_.options.is_cache) {
         return;
     }
-    if (source_ && !peers_.at(source_->link).has_data()) {
+    std::optional<source>& from = std::get<filling>(life_).from;
+    if (from && !peers_.at(from->link).has_data()) {
         release_source();
     }
-    if (!source_) {
+    if (!from) {
         const std::optional<link_id> best = choose_source();
-        // An absent holder may come with all the data, which should then arrive only once.
-        is_empty_ = best || !(absent_holders().empty() || (space_.options.is_cache && load_deadline_ <= now));
         if (best && space_.moves < space_.shared.options.moves_max && space_.shared.next_move <= now) {
-            source_ = source{*best};
+            from = source{*best};
             ++space_.moves;
+        } else if (!best &&
+                   (absent_holders().empty() || (space_.options.is_cache && load_deadline_ <= now))) {
+            // Not earlier: an absent holder may come with all the data, which should then arrive only once.
+            life_ = filled{};
         }
         return;
     }
     const ack_exchange& progress = copy_->data().progress();
-    if (const auto channel = copy_->channels().find(source_->link); channel != copy_->channels().end()) {
+    if (const auto channel = copy_->channels().find(from->link); channel != copy_->channels().end()) {
         const peer_link& peer = progress.links().at(channel->second.id);
         if (!peer.has_acked || peer.has_more) {
-            source_->has.reset();
-        } else if (!source_->has || !source_->has->leq(peer.has)) {
-            source_->has = peer.has;
+            from->has.reset();
+        } else if (!from->has || !from->has->leq(peer.has)) {
+            from->has = peer.has;
         }
     }
-    if (source_->has && source_->has->leq(progress.joined())) {
+    if (from->has && from->has->leq(progress.joined())) {
         release_source();
-        is_empty_ = false;
+        life_ = filled{};
     }
+}
+
+const shard_replica::source* shard_replica::find_source() const noexcept {
+    const filling* const empty = std::get_if<filling>(&life_);
+    return empty != nullptr && empty->from ? &*empty->from : nullptr;
 }
 
 std::optional<link_id> shard_replica::choose_source() const {
@@ -312,7 +380,8 @@ std::optional<link_id> shard_replica::choose_source() const {
 }
 
 void shard_replica::release_source() noexcept {
-    if (std::exchange(source_, std::nullopt)) {
+    if (filling* const empty = std::get_if<filling>(&life_);
+        empty != nullptr && std::exchange(empty->from, std::nullopt)) {
         --space_.moves;
     }
 }
@@ -325,7 +394,7 @@ void shard_replica::count_moved(net::monotonic_time now, std::size_t bytes) {
                                              static_cast<double>(shared.move_bytes_per_second_max));
     shared.next_move = net::later(std::max(shared.next_move, now - credit),
                                   std::chrono::duration_cast<net::nanoseconds>(cost));
-    source_->bytes += bytes;
+    std::get<filling>(life_).from->bytes += bytes;
     space_.counters.moved_bytes += bytes;
 }
 
@@ -344,25 +413,13 @@ named_peers shard_replica::expected_peers() const {
     return named;
 }
 
-bool shard_replica::may_finish_loading() {
-    const auto lacks_channel = [this](const auto& each) {
-        return each.second.has_data() && !copy_->channels().contains(each.first);
-    };
-    if (stage() != copy_stage::loading || !space_.shared.has_started ||
-        std::ranges::any_of(peers_, lacks_channel)) {
-        return false;
-    }
-    // An intact disk is trusted, as in Raft. The wait only lets the copy fetch the writes that were not durable yet.
-    const net::monotonic_time now = space_.shared.node.loop->now();
-    const bool is_intact = intact_with_ && intact_with_->leq(copy_->data().delta().joined()) &&
-                           quorum_->is_counted(space_.shared.self.node);
-    return (is_intact && has_waited(now)) || quorum_->may_open(load_deadline_ <= now);
-}
-
 void shard_replica::end_loading() {
+    PHOENIX_ASSERT(is<filled>() && space_.shared.has_started,
+                   "a copy opens only after it has heard the other copies", number_, life_.index());
+    filled& own = std::get<filled>(life_);
     ++space_.counters.loaded;
-    if (!intact_with_) {
-        has_opened_alone_ = space_.shared.members.size() == 1;
+    if (!own.intact_with) {
+        own.has_opened_alone = space_.shared.members.size() == 1;
         if (quorum_->has_given_up()) {
             ++space_.counters.opened_without_evidence;
             log(net::log_level::warning, "shard_opened_without_evidence",
@@ -373,7 +430,7 @@ void shard_replica::end_loading() {
                 "this node has lost its copy, and no holder has any data, so the shard starts empty");
         }
     }
-    intact_with_.emplace();
+    own.intact_with.emplace();
     // A copy that returns with one of these nodes may have data that this one is about to remove and collect.
     for (const node_id node : absent_holders()) {
         if (!copy_->members().rows().contains(node)) {
@@ -391,16 +448,31 @@ void shard_replica::warn_of_absent_holders() {
 
 // --- Dropping.
 
+bool shard_replica::must_keep_copy() const noexcept {
+    // A node that has not started may not know its shards yet.
+    if (is_replica_ || !space_.shared.has_started || space_.shared.is_retiring) {
+        return true;
+    }
+    // A confirmed write may rely on a counted copy. If that were dropped, a majority could answer without the write.
+    return is<filled>() && (quorum_->is_counted(space_.shared.self.node) || !has_loaded_peer());
+}
+
+bool shard_replica::is_departing() const noexcept {
+    const filled* const own = std::get_if<filled>(&life_);
+    return own != nullptr && own->departure;
+}
+
 bool shard_replica::is_handed_over() {
     replication::detail::shard& data = copy_->data();
     // No other node relies on an empty copy.
-    if (is_empty_) {
+    if (is<filling>()) {
         return true;
     }
-    if (!departure_) {
-        departure_.emplace();
+    auto& progress = std::get<filled>(life_).departure;
+    if (!progress) {
+        progress.emplace();
     }
-    const std::vector<node_id> confirmed = data.depart(*departure_).nodes;
+    const std::vector<node_id> confirmed = data.depart(*progress).nodes;
     // While a member is away, a replica can catch up only with a copy that has caught up, and this may be the last one.
     const absence_monitor& absences = data.absences();
     const bool is_relied_on = !space_.awaited.empty() && absences.has_caught_up();
@@ -416,27 +488,33 @@ bool shard_replica::is_handed_over() {
 }
 
 void shard_replica::drop_copy(net::monotonic_time now) {
+    PHOENIX_ASSERT(!is_replica_ && (is<filling>() || (is_departing() && copy_->data().objects().is_frozen() &&
+                                                      !quorum_->is_counted(space_.shared.self.node))),
+                   "a dropped copy is empty, or has refused writes since it was retired", number_,
+                   life_.index());
     if (persistence* const disk = copy_->data().disk()) {
         if (disk->is_writing_snapshot()) {
             return; // the end of the snapshot causes a tick
         }
+        // The node stays a holder until then, since a crash would bring the copy back.
         disk->drop([this] {
+            PHOENIX_ASSERT(is<erasing>(), "no new copy begins before the old one is gone", number_,
+                           life_.index());
             space_.shared.node.placed->holders().remove(space_.id, number_);
-            is_dropping_ = false;
+            life_ = no_copy{};
             needs_review_ = true;
             space_.wake(number_);
         });
-        is_dropping_ = true;
+        life_ = erasing{};
     } else {
         space_.shared.node.placed->holders().remove(space_.id, number_);
+        life_ = no_copy{};
     }
     log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
     add_counters(status(), space_.counters);
     close_channels(now);
-    departure_.reset();
     is_removal_due_ = false;
     quorum_.reset();
-    has_opened_alone_ = false;
     std::exchange(copy_, nullptr)->drop();
     ++space_.counters.dropped;
 }
@@ -527,12 +605,13 @@ std::optional<departure> shard_replica::find_departure(const codec::member& row)
 // --- Channels.
 
 void shard_replica::update_channels(net::monotonic_time now) {
+    const source* const from = find_source();
     for (auto& [link, peer] : peers_) {
         if (peer.has_copy()) {
             peer.asked_at.reset();
         }
         const bool is_wanted =
-            stage() < copy_stage::loading ? source_ && source_->link == link : peer.has_copy();
+            stage() < copy_stage::loading ? from != nullptr && from->link == link : peer.has_copy();
         if (!is_wanted && !peer.asked_at) {
             peer.offer = 0;
         } else if (peer.offer == 0) {
@@ -589,7 +668,7 @@ void shard_replica::announce(announcements& outgoing) {
             own.offer = peer.offer;
         } else {
             // A copy can return after a crash until its drop is durable.
-            own.offer = copy_ == nullptr && !is_dropping_ && peer.has_copy() ? peer.theirs.offer : 0;
+            own.offer = is<no_copy>() && peer.has_copy() ? peer.theirs.offer : 0;
         }
         if (own != peer.announced) {
             outgoing[link].push_back(own);
@@ -608,7 +687,7 @@ copy_stage shard_replica::stage() const noexcept {
     if (copy_ == nullptr || copy_->is_incomplete()) {
         return copy_stage::absent;
     }
-    if (is_empty_) {
+    if (is<filling>()) {
         return copy_stage::empty;
     }
     return copy_->data().progress().has_opened() ? copy_stage::loaded : copy_stage::loading;
@@ -670,12 +749,7 @@ shard_role shard_replica::role() const noexcept {
         return counts_here() && quorum_->may_confirm(space_.shared.self.node) ? shard_role::holding
                                                                               : shard_role::loading;
     }
-    return copy_ != nullptr || is_dropping_ ? shard_role::leaving : shard_role::none;
-}
-
-bool shard_replica::serves() const noexcept {
-    return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
-           (is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer()));
+    return copy_ != nullptr || is<erasing>() ? shard_role::leaving : shard_role::none;
 }
 
 bool shard_replica::has_disk_trouble() const noexcept {
@@ -730,7 +804,7 @@ void shard_replica::add_status(keyspace_status& sum) const {
     sum.removed_objects += own.gc.removed_objects;
     sum.pinned_bytes += own.gc.pinned_bytes;
     add_counters(own, sum.counters);
-    if (source_ && copy_ != nullptr) {
+    if (find_source() != nullptr && copy_ != nullptr) {
         sum.moves.push_back(describe_move());
     }
     std::set<node_id> blockers(own.gc.absent.begin(), own.gc.absent.end());
@@ -809,7 +883,8 @@ net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer
 
 shard_move shard_replica::describe_move() const {
     const replication::detail::shard& data = copy_->data();
-    shard_move move{number_, peers_.at(source_->link).node, source_->bytes, data.objects().size()};
+    shard_move move{number_, peers_.at(find_source()->link).node, find_source()->bytes,
+                    data.objects().size()};
     for (const auto& [id, peer] : data.progress().links()) {
         if (const auto transfer = data.delta().incoming().status(space_.shared.node.loop->now(), peer)) {
             move.objects_expected = transfer->objects_expected;
@@ -819,10 +894,8 @@ shard_move shard_replica::describe_move() const {
 }
 
 void shard_replica::check() const noexcept {
-    PHOENIX_ASSERT(!source_ || (copy_ != nullptr && is_empty_), "only an empty copy has a source", number_);
-    PHOENIX_ASSERT(!departure_ || (!is_replica_ && copy_ != nullptr), "only a former replica hands over",
-                   number_);
-    PHOENIX_ASSERT(copy_ == nullptr || !is_empty_ || copy_->channels().size() <= 1,
+    PHOENIX_ASSERT(!is_departing() || !is_replica_, "only a former replica hands over", number_);
+    PHOENIX_ASSERT(copy_ == nullptr || !is<filling>() || copy_->channels().size() <= 1,
                    "an empty copy is filled by a single peer", number_, copy_->channels().size());
 }
 

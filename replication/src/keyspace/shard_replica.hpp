@@ -1,10 +1,6 @@
 // One shard on one node: creates the node's copy, hosts it, and drops it.
 //
-//   absent -> empty -> loading -> loaded            while this node is a replica
-//   any stage -> absent                             once it is not, and the replicas have everything
-//
-// An empty copy has a channel to a single source, so the shard is sent only once. It then loads like any shard, from all
-// other copies, and stays closed until it has evidence that it lacks no confirmed write (shard_quorum.hpp).
+// The stages of the copy are at `life_` below. shard_replica.cpp begins with the rules for when a copy may serve.
 //
 // No step relies on the nodes having equal member lists. In particular, this node drops its copy only after the
 // replicas have retired it, and have confirmed that they keep the shard. A confirmation counts only if it was made
@@ -27,6 +23,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -90,8 +87,7 @@ public:
         return is_replica_ && stage() == codec::copy_stage::loaded;
     }
 
-    /// True if this node accepts requests. A former replica does so while it is counted, and finds no replica
-    /// that has loaded.
+    /// True if this node accepts requests.
     [[nodiscard]] bool serves() const noexcept;
 
     /// See codec::announced_copy::has_disk_trouble.
@@ -107,12 +103,12 @@ public:
 
     /// True if the copy is empty, and has no source yet.
     [[nodiscard]] bool needs_source() const noexcept {
-        return stage() == codec::copy_stage::empty && !source_;
+        return stage() == codec::copy_stage::empty && find_source() == nullptr;
     }
 
     /// True if this node is a replica, or has a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
-        return is_replica_ || is_dropping_ || stage() != codec::copy_stage::absent;
+        return is_replica_ || is<erasing>() || stage() != codec::copy_stage::absent;
     }
 
     [[nodiscard]] shard_status status() const;
@@ -131,6 +127,38 @@ private:
         std::optional<batch_vector> has = {};
         std::uint64_t bytes = 0;
     };
+
+    struct no_copy {};
+
+    /// The copy is empty. It has a channel to a single source, so that the shard is sent only once.
+    struct filling {
+        std::optional<source> from = {};
+    };
+
+    /// The copy has channels to all other copies. It is loading or open, as its shard says.
+    struct filled {
+        /// Set if the copy has been open, also before a restart. It has all writes that it has confirmed once it has
+        /// joined these batches, which a reload has dropped.
+        std::optional<batch_vector> intact_with = {};
+        /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
+        bool has_opened_alone = false;
+        /// Set while the copy refuses writes, because this node is about to drop it.
+        std::optional<replication::detail::shard::departure_state> departure = {};
+    };
+
+    /// The copy is gone from memory. A crash would still bring it back from the disk.
+    struct erasing {};
+
+    template <class Stage>
+    [[nodiscard]] bool is() const noexcept {
+        return std::holds_alternative<Stage>(life_);
+    }
+
+    /// Null unless a source is filling the copy.
+    [[nodiscard]] const source* find_source() const noexcept;
+    [[nodiscard]] bool is_departing() const noexcept;
+    /// Precondition: this node has a copy.
+    [[nodiscard]] bool is_responsible() const noexcept;
 
     /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
     [[nodiscard]] codec::copy_stage stage() const noexcept;
@@ -163,18 +191,19 @@ private:
     /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
     void advance(net::monotonic_time now, bool is_in_use);
     void watch_identity(net::monotonic_time now);
-    /// True once all members have announced the same view as this node, or the load timeout has passed.
-    [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
+    /// True if the copy is counted, has been open before, and has lost none of its batches since.
+    [[nodiscard]] bool is_intact() const;
     /// Makes the copy load again, and open only on evidence.
     void close(net::monotonic_time now);
     void end_loading();
     void warn_of_absent_holders();
-    void advance_empty(net::monotonic_time now);
+    void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
     void count_moved(net::monotonic_time now, std::size_t bytes);
     /// Precondition: the copy has a source.
     [[nodiscard]] shard_move describe_move() const;
+    [[nodiscard]] bool must_keep_copy() const noexcept;
     [[nodiscard]] bool is_handed_over();
     void drop_copy(net::monotonic_time now);
 
@@ -202,19 +231,18 @@ private:
     codec::announced_copy announced_;
     bool needs_review_ = true;
 
-    /// Shared with its task, once `is_running_`.
+    //   no_copy -> filling    this node has become a replica
+    //   no_copy -> filled     a restart has found a copy on the disk
+    //   filling -> filled     the copy has all batches of its source; or no holder has data
+    //   filling -> erasing    this node is no longer a replica
+    //   filled  -> erasing    the same, and the replicas have everything
+    //   erasing -> no_copy    the drop is durable; at once without a disk
+    std::variant<no_copy, filling, filled, erasing> life_;
+    /// Exists in the stages `filling` and `filled`, until detach(). Shared with its task, once `is_running_`.
     std::shared_ptr<shard_copy> copy_;
     /// Exists as long as `copy_`.
     std::optional<shard_quorum> quorum_;
     bool is_running_ = false;
-    bool is_empty_ = false;
-    /// True while a dropped copy is still on the disk.
-    bool is_dropping_ = false;
-    /// Set if the copy has been open, also before a restart. It has all writes that it has confirmed once it has joined
-    /// these batches, which a reload has dropped.
-    std::optional<batch_vector> intact_with_;
-    /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
-    bool has_opened_alone_ = false;
     /// True once the log has said that the copy waits for absent holders.
     bool has_warned_ = false;
     /// True if an earlier process was a holder, but has left no copy on the disk.
@@ -222,10 +250,7 @@ private:
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
     identity_watch identity_{ack_options().repeat_interval};
-    std::optional<source> source_;
     net::monotonic_time load_deadline_ = net::no_deadline;
-    /// Set while the copy refuses writes, because this node is about to drop it.
-    std::optional<replication::detail::shard::departure_state> departure_;
 
     /// The number of changes of the copy's members at the last update_members().
     std::uint64_t members_seen_ = 0;

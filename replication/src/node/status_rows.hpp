@@ -6,7 +6,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "cluster/failure_detector.hpp"
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 #include "transport/mesh.hpp"
 #include "transport/protocol_host.hpp"
 

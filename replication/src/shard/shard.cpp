@@ -1,5 +1,6 @@
 #include "shard/shard.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
@@ -44,7 +45,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
-    delta_.retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
+    delta_.rejoin().retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
          [this](const stored_object& object) {
@@ -57,11 +58,12 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
         // all shards.
         const std::size_t bound = options.gc.pinned_bytes_max;
         const std::size_t share = std::max(bound / std::max(options.id.shards, 1U), unsynced_share_min);
-        delta_.unsent().await_disks([this, bound, share](node_id node, const crdt::replica_id& origin) {
-            return bound != 0 && delta_.log().bytes() + delta_.unsent().bytes() > share
-                       ? std::numeric_limits<std::uint64_t>::max()
-                       : durable_.last_durable_at(node, origin);
-        });
+        delta_.rejoin().unsent().await_disks(
+            [this, bound, share](node_id node, const crdt::replica_id& origin) {
+                return bound != 0 && delta_.log().bytes() + delta_.rejoin().unsent().bytes() > share
+                           ? std::numeric_limits<std::uint64_t>::max()
+                           : durable_.last_durable_at(node, origin);
+            });
         gc_.set_disk(*disk_);
     }
     // The host of a placed shard has evidence of its own.
@@ -85,8 +87,13 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 // --- Running.
 
 std::vector<protocol*> shard::protocols() {
-    std::vector<protocol*> all{&delta_.marks(), tracing_->tracer(), &delta_, &timed_repair_,
-                               &durable_,       &barriers_,         &gc_};
+    // - The watermarks precede the replicator, whose acks make a peer conclude that it has heard of all watermarks. In
+    //   the other order, a stale peer could take itself for current, and publish removed data.
+    // - The tracer precedes the replicator, so that a relay has a trace context before it forwards the batch.
+    // - The barriers follow the replicator, because a row waits for the batches of the last ack before it.
+    // - Collection comes last, so that it sees the barriers that have passed in this tick.
+    std::vector<protocol*> all{
+        &delta_.rejoin().marks(), tracing_->tracer(), &delta_, &timed_repair_, &durable_, &barriers_, &gc_};
     std::erase(all, nullptr);
     return all;
 }
@@ -235,18 +242,15 @@ void shard::advance_life() {
         return;
     }
     if (is_loading() && !host_.may_finish_loading()) {
-        is_held_back_ = true;
         return life_.hold();
     }
-    if (std::exchange(is_held_back_, false)) {
-        life_.begin(loop_.now());
-    }
-    if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
+    life_.release(loop_.now());
+    if (life_.awaits_leftovers() && delta_.rejoin().try_publish_leftovers(loop_.now())) {
         life_.leftovers_published();
         delta_.request_acks();
         work_.set();
     }
-    if (is_handing_over_) {
+    if (delta_.rejoin().is_stale()) {
         // The peers send a stale node nothing before it has dropped its state.
         life_.record_progress(0);
     }
@@ -270,8 +274,9 @@ void shard::advance_life() {
 }
 
 std::string shard::conflict() const {
-    return delta_.retired().has_refused() ? "its data differs from the incarnations that a peer has retired"
-                                          : host_.loading_obstacle();
+    return delta_.rejoin().retired().has_refused()
+               ? "its data differs from the incarnations that a peer has retired"
+               : host_.loading_obstacle();
 }
 
 std::string shard::loading_obstacle() const {
@@ -323,7 +328,7 @@ void shard::end_loading() {
 void shard::begin_stop() {
     freeze();
     delta_.close_batch(loop_.now());
-    const bool has_leftovers = !disk_ && !delta_.try_publish_leftovers(loop_.now());
+    const bool has_leftovers = !disk_ && !delta_.rejoin().try_publish_leftovers(loop_.now());
     delta_.request_acks();
     life_.stop(loop_.now(), has_leftovers);
     has_loaded_.set();
@@ -361,47 +366,37 @@ void shard::close() noexcept {
 // --- Reloading.
 
 void shard::advance_reload() {
-    const peer_link* const source = !is_stopping() ? delta_.marks().find_source() : nullptr;
-    if (source == nullptr) {
-        if (std::exchange(is_handing_over_, false)) {
-            objects_.set_reloading(false);
-        }
-        return;
-    }
-    if (!std::exchange(is_handing_over_, true)) {
-        begin_handover(source->peer.node);
+    rejoiner& rejoin = delta_.rejoin();
+    if (const peer_link* const source = rejoin.detect_staleness(loop_.now())) {
+        has_loaded_.reset();
+        life_.load_again(loop_.now());
+        work_.set();
+        log(net::log_level::warning, "stale",
+            fmt::format("node {} has collected removals that this node has missed: this node hands over "
+                        "its changes, and then {}",
+                        source->peer.node,
+                        is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
+            {{"node", self().node}, {"peer", source->peer.node}});
     }
     // A process that was fenced by a newer one with the same node id keeps its state: a new incarnation would
     // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
     // batches that the node had when writing began.
-    if (delta_.hand_over(loop_.now()) && !is_fenced_ && !(disk_ && disk_->is_writing_snapshot())) {
+    if (rejoin.is_stale() && rejoin.hand_over(loop_.now()) && !is_fenced_ &&
+        !(disk_ && disk_->is_writing_snapshot())) {
         reload();
     }
 }
 
-void shard::begin_handover(node_id to) {
-    objects_.set_reloading(true);
-    has_loaded_.reset();
-    life_.load_again(loop_.now());
-    delta_.close_batch(loop_.now());
-    delta_.request_acks();
-    work_.set();
-    log(net::log_level::warning, "stale",
-        fmt::format("node {} has collected removals that this node has missed: this node hands over "
-                    "its changes, and then {}",
-                    to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
-        {{"node", self().node}, {"peer", to}});
-}
-
 void shard::reload() {
+    PHOENIX_ASSERT(!delta_.has_open_batch() && !delta_.is_receiving_transfer(),
+                   "no change is missing from the handover", objects_.pending());
     // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
     life_.load_again(loop_.now());
+    // A shard without its state cannot continue the batch numbers of its incarnation.
     host_.renew_incarnation();
     tokens_.remember_state();
     delta_.drop_state();
     life_.set_has_data(!members_.list().is_cluster());
-    is_handing_over_ = false;
-    objects_.set_reloading(false);
     ++reloads_;
     work_.set();
     log(net::log_level::info, "reloading",
@@ -419,7 +414,7 @@ std::uint64_t shard::highest_incarnation(node_id node) const {
     }
     // A process that has written nothing leaves only its row in the member list on disk. Peers that receive this row
     // would ignore the barrier answers of a lower incarnation.
-    const auto& rows = delta_.acks().members().rows();
+    const auto& rows = members_.list().rows();
     if (const auto row = rows.find(node);
         node == self().node && row != rows.end() && row->second.incarnation > self().incarnation) {
         highest = std::max(highest, row->second.incarnation);
@@ -478,7 +473,7 @@ std::optional<batch_vector> shard::refuse_writes() {
         return std::nullopt;
     }
     delta_.close_batch(loop_.now());
-    if (!delta_.try_publish_leftovers(loop_.now())) {
+    if (!delta_.rejoin().try_publish_leftovers(loop_.now())) {
         return std::nullopt;
     }
     work_.set();

@@ -138,9 +138,9 @@ public:
 
     [[nodiscard]] bool is_stopping() const noexcept { return phase() == codec::node_phase::stopping; }
 
-    /// False while the objects may be incomplete or outdated.
+    /// False while the objects may be incomplete or outdated. The rules are at the top of keyspace/shard_replica.cpp.
     [[nodiscard]] bool is_current() const noexcept {
-        return progress().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_;
+        return progress().has_opened() && !is_loading() && !delta_.rejoin().is_stale() && !is_fenced_;
     }
 
     /// See node_admin::loading_obstacle().
@@ -281,10 +281,8 @@ private:
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
     void record_loading_progress(link_id from, node_id peer, codec::frame_kind kind);
     void log_skipped_types(const crdt::replica_id& sender);
-    /// A shard is stale if it has missed removals that its peers have collected. It then hands over its changes, drops
-    /// its state, and loads again (progress/watermarks.hpp).
+    /// Takes the steps of a stale shard (rejoin/rejoiner.hpp).
     void advance_reload();
-    void begin_handover(node_id to);
     void reload();
 
     void changed_locally(const stored_object& object) noexcept override;
@@ -325,15 +323,12 @@ private:
     std::size_t skipped_types_ = 0;
     std::uint64_t reloads_ = 0;
     std::uint64_t lenient_starts_ = 0;
-    /// True while the shard is stale, and waits for a peer to receive all of its changes.
-    bool is_handing_over_ = false;
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
     /// tick of their own.
     bool is_collecting_ = false;
+    /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
+    /// refuse_writes().
     bool is_fenced_ = false;
-    /// True while loading is suspended because of shard_host::may_finish_loading().
-    bool is_held_back_ = false;
-    /// True between refuse_writes() and accept_writes().
     bool refuses_writes_ = false;
 };
 

@@ -6,7 +6,7 @@
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/protocol.hpp>
 
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 #include "telemetry/trace_hub.hpp"
 
 #include <functional>

@@ -25,8 +25,7 @@ struct receiver_lab : part_lab {
 
     peer_link& peer = link(2);
     batch_sender sender{context, peer, 1'000'000};
-    uncovered_objects uncovered{context};
-    batch_receiver receiver{context, sender, uncovered, peer};
+    batch_receiver receiver{context, sender, peer};
 };
 
 /// Returns two frames: a group (batches that are joined in one step) if `is_group`, otherwise the parts of one batch.

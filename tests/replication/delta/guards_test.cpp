@@ -202,7 +202,7 @@ BOOST_AUTO_TEST_CASE(a_false_summary_that_was_only_relayed_is_dropped) {
         const known_peer* const liar = bench.machine(0).acks().peers().find(9);
         BOOST_TEST((liar != nullptr && liar->has.entries().empty()));
     }
-    BOOST_TEST(!bench.machine(0).retired().has_refused());
+    BOOST_TEST(!bench.machine(0).rejoin().retired().has_refused());
 }
 
 BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
@@ -347,7 +347,7 @@ BOOST_AUTO_TEST_CASE(
         bench.let_through(2, 1, 1);
     }
     BOOST_TEST_REQUIRE(bench.machine(1).is_receiving_transfer());
-    bench.machine(1).publish_leftovers(bench.now());
+    bench.machine(1).rejoin().publish_leftovers(bench.now());
     BOOST_TEST(bench.machine(1).joined().at(bench.replica(1)) > 0U);
 }
 

@@ -15,7 +15,7 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
 #include "../progress/holders.hpp"
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <chrono>
 #include <cstddef>

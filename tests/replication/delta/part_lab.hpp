@@ -15,6 +15,7 @@
 #include "lab.hpp"
 #include "shard/delta/batch_builder.hpp"
 #include "shard/delta/part_assembly.hpp"
+#include "shard/rejoin/rejoiner.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -24,7 +25,7 @@
 
 namespace phoenix::replication::testing {
 
-struct part_lab {
+struct part_lab : rejoin_host {
     explicit part_lab(const delta_options& settings = {}, node_id node = 1)
         : options(settings), objects(lab_types(), {node, 1}, {settings.frames.key_bytes_max, {}}) {}
 
@@ -60,6 +61,14 @@ struct part_lab {
         return objects.read<text_set>(key).contains(element);
     }
 
+    bool is_receiving_transfer() const noexcept override { return false; }
+
+    bool has_backlog() const override { return false; }
+
+    bool is_under_way(const batch_vector&) const override { return false; }
+
+    void request_acks() noexcept override {}
+
     net::monotonic_time now{std::chrono::seconds(1)};
     delta_options options;
     object_store objects;
@@ -68,8 +77,11 @@ struct part_lab {
     delta_counters counters;
     member_list members{objects.self().node, {}};
     ack_exchange acks{objects, joined.vector, options.acks, options.frames, out, members};
-    watermarks marks{acks, joined.sources, options.frames};
-    delta_context context{objects, options, joined, acks, marks, out, counters};
+    delta_context context{objects, options, joined, acks, members, out, counters};
+    batch_builder own{context};
+    source_selector selector{context};
+    rejoiner rejoin{context, own, selector, *this};
+    uncovered_objects& uncovered = rejoin.uncovered();
 };
 
 /// Returns a batch of node `origin` that adds `element` to the set `key`.

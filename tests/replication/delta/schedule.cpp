@@ -4,7 +4,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <algorithm>
 #include <array>

@@ -63,9 +63,8 @@ struct transfer_lab {
     peer_link& from = target.link(1);
     batch_sender sender{source.context, to, 1'000'000};
     transfer_progress interrupted;
-    outgoing_transfer outgoing{source.context, sender, to, interrupted};
-    uncovered_objects uncovered{target.context};
-    incoming_transfer incoming{target.context, uncovered};
+    outgoing_transfer outgoing{source.context, source.rejoin, sender, to, interrupted};
+    incoming_transfer incoming{target.context, target.rejoin};
 };
 
 } // namespace
@@ -248,7 +247,6 @@ struct uncovered_lab : part_lab {
     }
 
     crdt::version_vector whole;
-    uncovered_objects uncovered{context};
     net::monotonic_time due;
 };
 

@@ -46,7 +46,8 @@ struct upgrade_lab {
         }
         batch_vector has;
         has.advance(lost, 1);
-        bench.machine(0).restore_leftovers(bench.now() - 3 * delta_options().stall_max, indices, has);
+        bench.machine(0).rejoin().restore_leftovers(bench.now() - 3 * delta_options().stall_max, indices,
+                                                    has);
     }
 
     /// Makes changes until node 0 has evicted all earlier batches. Linked nodes receive these batches before that.

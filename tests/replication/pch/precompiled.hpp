@@ -3,7 +3,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -62,7 +62,7 @@ public:
 
     void stop(std::size_t node) {
         (void)lab_.machine(node).close_batch(now());
-        lab_.machine(node).publish_leftovers(now());
+        lab_.machine(node).rejoin().publish_leftovers(now());
         lives_[node]->stop(now());
     }
 

@@ -33,6 +33,7 @@ acknowledgements read_tracker::count(poll& read) const {
         read.self = delta_.self();
     }
     collect_answers(read);
+    // A node that has skipped changes has the batches of an answer without their writes, so no answer counts.
     const bool is_complete = !delta_.has_skipped_changes();
     return members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
         return is_complete && has_acknowledged(read, peer);

@@ -19,8 +19,8 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/consistency/quorum.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/progress/barriers.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
 #include <map>

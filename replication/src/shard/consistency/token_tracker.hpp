@@ -14,7 +14,7 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/consistency/quorum.hpp"
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
 #include <map>

@@ -1,9 +1,12 @@
 #include "shard/consistency/write_tracker.hpp"
 
+#include <phoenix/config.hpp>
+
 namespace phoenix::replication::detail {
 
 write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
+    PHOENIX_ASSERT(!delta_.has_open_batch(), "the acks of a mark cover every earlier write", number);
     delta_.request_acks();
     written_.advance(delta_.self(), number);
     return {delta_.self(), number};
@@ -11,6 +14,7 @@ write_mark write_tracker::mark() {
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
                                              const batch_vector& received) const {
+    // A peer can have the batches of this incarnation, and lack those that the process has made in an earlier one.
     batch_vector batches;
     for (const auto& [origin, number] : written_) {
         if (origin < mark.origin) {
@@ -18,10 +22,11 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
         }
     }
     batches.advance(mark.origin, mark.number);
-    batches.merge(delta_.retired().repetitions());
+    batches.merge(delta_.rejoin().retired().repetitions());
     const bool is_joined_here = batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
+    // A peer also acknowledges batches whose changes it has skipped, so its vector alone is no proof.
     return members_.count(has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has.entries())) &&
@@ -58,7 +63,7 @@ void write_tracker::request_sync(const write_mark& mark, consistency_level wante
 
 std::uint64_t write_tracker::progress() const noexcept {
     const ack_exchange& acks = delta_.acks();
-    return acks.peers().changes().count() + acks.members().changes().count() + on_disk_.changes();
+    return acks.peers().changes().count() + delta_.members().changes().count() + on_disk_.changes();
 }
 
 void write_tracker::update() {

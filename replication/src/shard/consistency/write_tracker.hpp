@@ -12,8 +12,8 @@
 #include <phoenix/replication/consistency.hpp>
 
 #include "shard/consistency/quorum.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/persistence/durable_vectors.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
 

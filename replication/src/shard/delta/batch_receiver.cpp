@@ -29,7 +29,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
                                                 Feed feed) {
     const crdt::replica_id origin = from_wire(head.origin);
     batch_joiner joiner(context_.objects, context_.options.frames, context_.buffers, [&](std::uint64_t type) {
-        return origin != from_.peer && context_.acks.members().lacks_type(from_.peer.node, type);
+        return origin != from_.peer && context_.members.lacks_type(from_.peer.node, type);
     });
     const auto describe = [&](const std::string& fault) {
         return fmt::format("node {} sent batch {} of node {} with an invalid entry: {}",
@@ -41,10 +41,10 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
     try {
         feed(joiner);
     } catch (const std::system_error& e) {
-        cover_partly_joined(now, head, joiner.changed());
+        context_.joined.rare->batch_partly_joined(now, from_.peer, {origin, head.last}, joiner.changed());
         throw std::system_error(e.code(), describe(joiner.dropped().empty() ? e.what() : joiner.dropped()));
     } catch (...) {
-        cover_partly_joined(now, head, joiner.changed());
+        context_.joined.rare->batch_partly_joined(now, from_.peer, {origin, head.last}, joiner.changed());
         throw;
     }
     if (joiner.dropped().empty()) [[likely]] {
@@ -89,6 +89,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     guard.check_origin(from_.peer, origin, head.last);
     const std::uint64_t joined = context_.joined.vector.at(origin);
     guard.check_room(from_.peer, context_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
+    // With a gap, the vector would claim batches that this node lacks, and no peer would ever send them.
     if (head.first > joined + 1) {
         throw_error(errc::protocol_violation,
                     fmt::format("joining a batch of node {}: expected number {}, found {}", to_string(origin),
@@ -102,18 +103,6 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
         ++context_.counters.batches_redundant;
     }
     return head.last > joined;
-}
-
-void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
-                                         const std::vector<std::size_t>& touched) {
-    batch_vector whole;
-    whole.advance(from_wire(head.origin), head.last);
-    uncovered_.add(touched);
-    uncovered_.cover_by(whole, now);
-    if (from_wire(head.origin) == from_.peer) {
-        // No node can have a better copy than the origin.
-        uncovered_.stop_waiting(now);
-    }
 }
 
 void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,

@@ -19,7 +19,6 @@
 #include "shard/delta/delta_context.hpp"
 #include "shard/delta/part_assembly.hpp"
 #include "shard/progress/peer_link.hpp"
-#include "shard/rejoin/uncovered_objects.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -32,9 +31,8 @@ namespace phoenix::replication {
 class batch_receiver {
 public:
     /// `sender` sends batches to the same peer. All arguments must outlive the receiver.
-    batch_receiver(delta_context& context, batch_sender& sender, uncovered_objects& uncovered,
-                   peer_link& from) noexcept
-        : context_(context), sender_(sender), uncovered_(uncovered), from_(from) {}
+    batch_receiver(delta_context& context, batch_sender& sender, peer_link& from) noexcept
+        : context_(context), sender_(sender), from_(from) {}
 
     /// Receives a single-frame batch. Throws std::system_error if the peer violated the protocol. Joins made before the
     /// error are not undone.
@@ -91,17 +89,12 @@ private:
     [[nodiscard]] static large_delta to_large_delta(const incoming_batch& whole);
     void end_member(net::monotonic_time now, const codec::batch_head& head);
     void join_atomic(net::monotonic_time now, incoming_atomic whole);
-    /// Called if joining a batch threw an exception. Adds the objects that had changed by then (`touched`) to
-    /// `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
-    void cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
-                             const std::vector<std::size_t>& touched);
     void log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
              std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& context_;
     batch_sender& sender_;
-    uncovered_objects& uncovered_;
     peer_link& from_;
     std::optional<incoming_batch> parts_;
     std::optional<incoming_atomic> atomic_;

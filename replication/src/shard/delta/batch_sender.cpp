@@ -104,7 +104,7 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
     while (next <= last) {
         const logged_batch* batch = context_.joined.log.find(origin, next);
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
-            batch = context_.unsent.find_batch(origin, next);
+            batch = context_.joined.rare->find_evicted(origin, next);
         }
         if (batch == nullptr || last >= batch_vector::summary_min) {
             needs_transfer_ = true;

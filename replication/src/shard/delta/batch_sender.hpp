@@ -78,7 +78,7 @@ public:
     void recheck() noexcept { is_checked_ = false; }
 
     /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is covered by a watermark
-    /// (shard/progress/watermarks.hpp), is an atomic batch that has grown too large, or uses a version of a type that
+    /// (shard/rejoin/watermarks.hpp), is an atomic batch that has grown too large, or uses a version of a type that
     /// the peer cannot read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return needs_transfer_ || has_skipped_; }
 

@@ -7,26 +7,24 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/part_options.hpp"
+#include "shard/delta/corruption_check.hpp"
 #include "shard/delta/joined_batches.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "shard/progress/watermarks.hpp"
-#include "shard/rejoin/unsent_changes.hpp"
-#include "shard/transfer/transfer_source.hpp"
 #include "telemetry/batch_progress.hpp"
 
-#include <functional>
 #include <map>
 #include <set>
 
 namespace phoenix::replication {
 
-/// Each part keeps a reference to the context. The replicator owns all referenced objects except the store.
+/// Each part keeps a reference to the context. The replicator owns all referenced objects except the store and
+/// the member list.
 struct delta_context {
     object_store& objects;
     const delta_options& options;
     joined_batches& joined;
     ack_exchange& acks;
-    watermarks& marks;
+    member_list& members;
     protocol_output& out;
     delta_counters& counters;
     corruption_check corruption = {};
@@ -39,7 +37,6 @@ struct delta_context {
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
     /// For each origin, the last batch that may hold a block: changes that must become visible together.
     batch_vector kept_together = {};
-    unsent_changes unsent{*this};
 };
 
 } // namespace phoenix::replication

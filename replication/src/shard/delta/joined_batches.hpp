@@ -6,12 +6,12 @@
 #include <phoenix/config.hpp>
 
 #include "shard/delta/batch_log.hpp"
-#include "shard/progress/state_sources.hpp"
 #include "shard/progress/tracked_vector.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -21,6 +21,25 @@ public:
     virtual ~batch_observer() = default;
 
     virtual void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept = 0;
+};
+
+/// The only calls from the path of a batch to shard/rejoin/rejoiner.hpp. The steady state makes none.
+class rare_cases {
+public:
+    virtual ~rare_cases() = default;
+
+    /// Records that the objects have data of an origin that may be new.
+    virtual void origin_added(const crdt::replica_id& origin) = 0;
+
+    /// Records that joining a batch has failed after these objects had changed. Other nodes must get the changes even
+    /// if the batch never arrives intact.
+    virtual void batch_partly_joined(net::monotonic_time now, const crdt::replica_id& sender,
+                                     const batch_vector::entry& batch,
+                                     const std::vector<std::size_t>& changed) = 0;
+
+    /// Returns an evicted batch that was kept for a handover, or null.
+    [[nodiscard]] virtual const logged_batch* find_evicted(const crdt::replica_id& origin,
+                                                           std::uint64_t number) const = 0;
 };
 
 struct joined_batches {
@@ -39,7 +58,7 @@ struct joined_batches {
         }
         batch.bytes += batch.large != nullptr ? batch.large->bytes() : 0;
         if (joined == 0) {
-            sources.add_origin(origin);
+            rare->origin_added(origin);
         }
         // The vector advances first. If logging then throws, the batch is only missing from the log, which may cost a
         // state transfer. In the reverse order, two batches could get the same number, and data would be lost.
@@ -52,14 +71,15 @@ struct joined_batches {
 
     /// Counts a batch as joined without keeping it. Peers that lack it get a state transfer.
     void skip_log(const crdt::replica_id& origin, std::uint64_t last) {
-        sources.add_origin(origin);
+        rare->origin_added(origin);
         vector.advance(origin, last);
     }
 
     tracked_vector vector;
-    state_sources sources;
     batch_log log;
     batch_observer* observer = nullptr;
+    /// Set before the first batch.
+    rare_cases* rare = nullptr;
 };
 
 } // namespace phoenix::replication

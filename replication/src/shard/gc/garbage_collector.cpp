@@ -163,12 +163,12 @@ void garbage_collector::restart() {
 
 gc_status garbage_collector::status(net::monotonic_time now) const {
     gc_status status;
-    for (const batch_vector& each : delta_.marks().all()) {
+    for (const batch_vector& each : delta_.rejoin().marks().all()) {
         status.watermark.merge(each);
     }
     status.removed_objects = objects_.table().removed();
     status.pinned_bytes = collector_.copied_bytes();
-    status.unsent_deltas = delta_.unsent().deltas();
+    status.unsent_deltas = delta_.rejoin().unsent().deltas();
     status.expired_objects = expiry_.expired();
     collector_.describe(now, status);
     pruner_.describe(status);

@@ -33,7 +33,7 @@ net::task<> incarnation_pruner::retire(batch_vector::entry summary) {
     // no member has missed it, all members have the same ones, also on their disks.
     if (summary == find_summary() && arrivals == members_.arrivals()) {
         PHOENIX_ASSERT(barriers_.has_passed(request), "all members have the retired entries", request);
-        delta_.retired().adopt(procedure_.now(), summary);
+        delta_.rejoin().retired().adopt(procedure_.now(), summary);
         procedure_.request_tick();
     }
 }

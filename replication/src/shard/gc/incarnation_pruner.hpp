@@ -5,8 +5,8 @@
 
 #include "base/batch_vector.hpp"
 #include "base/procedure.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/progress/barriers.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <optional>
 

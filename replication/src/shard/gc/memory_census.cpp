@@ -326,7 +326,8 @@ std::size_t memory_census::unsent_bytes_of_node() const noexcept {
     for (const memory_census* const each : root_->shards_) {
         if (replicator& delta = each->delta_; each != root_) {
             const std::size_t logged = delta.log().bytes();
-            bytes += delta.unsent().bytes() + logged - std::min(logged, delta.options().buffer_bytes_kept);
+            bytes += delta.rejoin().unsent().bytes() + logged -
+                     std::min(logged, delta.options().buffer_bytes_kept);
         }
     }
     return bytes;

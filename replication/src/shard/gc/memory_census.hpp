@@ -13,7 +13,7 @@
 #include <phoenix/replication/detail/store/store_observers.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 #include "shard/store/sparse_array.hpp"
 
 #include <cstddef>

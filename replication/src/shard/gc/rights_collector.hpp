@@ -8,8 +8,8 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/procedure.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/progress/barriers.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -81,7 +81,7 @@ net::task<> tombstone_collector::collect() {
     }
     // A skipped node that lacks part of `stable` must reload, or its state would bring removed data back.
     PHOENIX_ASSERT(barriers_.has_passed(round.request), "all members have the watermark", round.request);
-    delta_.marks().raise(std::move(stable));
+    delta_.rejoin().marks().raise(std::move(stable));
 
     co_await free_inside_objects(round);
     co_await erase_removed_objects(round);

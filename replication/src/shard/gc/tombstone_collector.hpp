@@ -6,7 +6,7 @@
 //    All members then have the removal, and all writes that were concurrent with it.
 // 2. No older copy of the object is on its way, in a transfer, a repair or a snapshot.
 // 3. The nodes that the barriers have skipped will learn what they have missed. The watermark ensures that
-//    (shard/progress/watermarks.hpp). An object for which it cannot is *pinned*, and keeps its tombstones.
+//    (shard/rejoin/watermarks.hpp). An object for which it cannot is *pinned*, and keeps its tombstones.
 //
 // collect() goes through these rules in order. The rest of the class decides only when to collect. Not thread-safe.
 #pragma once
@@ -15,8 +15,8 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/procedure.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/progress/barriers.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -99,7 +99,7 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     }
     first_pinned_ = found.first_record;
     logged_bytes_ = found.logged_bytes;
-    has_gap_ = found.has_gap;
+    continuity_ = found.has_gap ? continuity::has_gap : continuity::complete;
     is_damaged_ = found.is_damaged;
     is_filled_ = found.is_filled && !found.is_damaged;
     if (journal_->interruptions() > 0) {
@@ -107,7 +107,7 @@ void persistence::resume(journal& records, const recovered_shard& found) {
         interrupt();
     }
     append_members();
-    if (!has_gap_) {
+    if (continuity_ == continuity::complete) {
         // With a gap, the durable batches are unknown until the next snapshot.
         present_.journaled = delta_.joined();
         for (const auto& [origin, number] : delta_.joined()) {
@@ -196,7 +196,7 @@ void persistence::update_filled() {
 }
 
 void persistence::append_members() {
-    const member_list& all = delta_.acks().members();
+    const member_list& all = members_.list();
     members_seen_ = all.changes().count();
     codec::members page;
     const auto append_page = [&] {
@@ -225,7 +225,8 @@ void persistence::append_held_if_due() {
         return;
     }
     batches_since_held_ = bytes_since_held_ = 0;
-    append(held_record, codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits()));
+    append(held_record,
+           codec::encode(codec::behind{to_wire(delta_.rejoin().unsent().update_held())}, any_limits()));
 }
 
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
@@ -299,12 +300,12 @@ void persistence::tick() {
     if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
         transfers_seen_ = transfers;
         // A transfer brings objects without their batches, so the journal does not have them.
-        has_gap_ = true;
+        request_snapshot();
     }
-    if (is_damaged_ && !has_gap_ && !is_writing_snapshot() && is_healed()) {
-        has_gap_ = true; // the next snapshot replaces the damaged data
+    if (is_damaged_ && continuity_ == continuity::complete && !is_writing_snapshot() && is_healed()) {
+        request_snapshot(); // the next snapshot replaces the damaged data
     }
-    if (is_interrupted_ && (journal_->is_full() || (is_open() && !has_all_durable()))) {
+    if (is_interrupted() && (journal_->is_full() || (is_open() && !has_all_durable()))) {
         fail_if_interrupted();
     }
     if (needs_snapshot() || needs_reserve()) {
@@ -340,18 +341,18 @@ persistence::position persistence::save() {
 }
 
 bool persistence::accepts_changes() const noexcept {
-    return journal_ != nullptr && !is_interrupted_ && log_.has_room();
+    return journal_ != nullptr && !is_interrupted() && log_.has_room();
 }
 
 std::shared_ptr<commit_group> persistence::join_commit() {
-    if (has_failed_ || is_closed_) {
+    if (has_failed() || is_closed_) {
         auto failed = std::make_shared<commit_group>();
         failed->failure = is_closed_ ? "the node has ended"
                                      : "the disk with " + log_.directory() + " is full or has failed";
         failed->done.set();
         return failed;
     }
-    if (journal_ != nullptr && !is_interrupted_ && objects_.pending() == 0 && !has_unsynced_records()) {
+    if (journal_ != nullptr && !is_interrupted() && objects_.pending() == 0 && !has_unsynced_records()) {
         return nullptr;
     }
     if (!open_group_) {
@@ -362,7 +363,7 @@ std::shared_ptr<commit_group> persistence::join_commit() {
 }
 
 void persistence::interrupt() {
-    has_gap_ = is_interrupted_ = true;
+    continuity_ = std::max(continuity_, continuity::interrupted);
     // The waiting batches may be among the dropped records, and a snapshot that has already begun does not cover them.
     present_ = {durable_.entries(), {}};
     next_.reset();
@@ -393,7 +394,7 @@ void persistence::publish_state() {
     }
     // After an interruption, the journal's durable number passes records that it has dropped. The groups then wait for
     // the snapshot that contains their changes.
-    while (!is_interrupted_ && !groups_.empty() && groups_.front()->record <= journal_->durable()) {
+    while (!is_interrupted() && !groups_.empty() && groups_.front()->record <= journal_->durable()) {
         groups_.front()->done.set();
         groups_.pop_front();
     }
@@ -412,8 +413,8 @@ void persistence::end_groups(const std::string& failure) {
 }
 
 void persistence::fail_if_interrupted() {
-    if (is_interrupted_) {
-        has_failed_ = true;
+    if (is_interrupted()) {
+        continuity_ = continuity::failed;
         end_groups("the disk with " + log_.directory() + " failed while changes were written to it");
     }
 }
@@ -429,7 +430,7 @@ bool persistence::needs_snapshot() const noexcept {
     if (is_writing_snapshot() || delta_.is_receiving_transfer()) {
         return false;
     }
-    const bool is_due = has_gap_ || has_outdated_files() || delays_release();
+    const bool is_due = continuity_ != continuity::complete || has_outdated_files() || delays_release();
     // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
     return is_due && has_all_durable();
 }
@@ -437,7 +438,7 @@ bool persistence::needs_snapshot() const noexcept {
 bool persistence::is_more_urgent_than(const persistence& other) const noexcept {
     // A snapshot that keeps failing must not hold up the others.
     const auto rank = [](const persistence& of) {
-        return std::tuple(of.failed_snapshots_, !of.delays_release(), !of.is_interrupted_,
+        return std::tuple(of.failed_snapshots_, !of.delays_release(), !of.is_interrupted(),
                           of.first_pinned_.value_or(of.snapshot_.next_record));
     };
     return rank(*this) < rank(other);
@@ -487,13 +488,13 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     snapshot_content content;
     content.has = delta_.joined();
     content.latest = objects_.timestamps().last();
-    for (const auto& [node, row] : delta_.acks().members().rows()) {
+    for (const auto& [node, row] : members_.list().rows()) {
         content.members.push_back(saved_row(row));
     }
     content.formats = members_.list().formats().rows();
     const std::uint64_t outdated = outdated_changes();
-    content.watermarks = delta_.marks().all();
-    content.unsent = delta_.unsent().parts();
+    content.watermarks = delta_.rejoin().marks().all();
+    content.unsent = delta_.rejoin().unsent().parts();
     next_ = coverage{content.has, {}};
     const batch_vector has = content.has;
     // Decided before the objects are written: data that peers supply later may miss this snapshot.
@@ -523,8 +524,8 @@ net::task<> persistence::write_snapshot_to(std::string path) {
             durable_.advance(origin, number);
         }
         present_ = *std::exchange(next_, std::nullopt);
-        is_interrupted_ = has_failed_ = false;
-        has_gap_ = delta_.counters().transfers_joined != transfers;
+        continuity_ =
+            delta_.counters().transfers_joined != transfers ? continuity::has_gap : continuity::complete;
     }
 }
 
@@ -545,7 +546,7 @@ net::task<batch_vector> persistence::end_snapshot() {
         journal_->interrupt("the disk is full");
     }
     // An interruption may have dropped the latest rows.
-    if (is_interrupted_) {
+    if (is_interrupted()) {
         append_members();
     }
     append_members_if_changed();

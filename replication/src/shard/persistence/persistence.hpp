@@ -22,12 +22,13 @@
 
 #include "base/batch_vector.hpp"
 #include "cluster/member_exchange.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/persistence/recovery.hpp"
 #include "shard/persistence/shard_log.hpp"
 #include "shard/progress/tracked_vector.hpp"
+#include "shard/replicator/replicator.hpp"
 #include "storage/journal.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -79,8 +80,8 @@ public:
 
     /// True if many changes are waiting for a slow disk. Writers should then await until_durable().
     [[nodiscard]] bool is_behind() const noexcept {
-        return journal_ != nullptr && !has_failed_ && !journal_->is_full() &&
-               (is_interrupted_ || journal_->is_behind());
+        return journal_ != nullptr && !has_failed() && !journal_->is_full() &&
+               (is_interrupted() || journal_->is_behind());
     }
 
     /// See journal::is_stalled().
@@ -104,7 +105,7 @@ public:
     [[nodiscard]] position save();
 
     [[nodiscard]] bool has_saved(const position& saved) const noexcept {
-        return !is_interrupted_ && saved.record <= journal_->durable() &&
+        return !is_interrupted() && saved.record <= journal_->durable() &&
                saved.batches.leq(durable_.entries());
     }
 
@@ -147,9 +148,9 @@ public:
     /// Passes the journal's state on to the durable vector, the commit groups and the store.
     void publish_state();
 
-    [[nodiscard]] bool is_interrupted() const noexcept { return is_interrupted_; }
+    [[nodiscard]] bool is_interrupted() const noexcept { return continuity_ >= continuity::interrupted; }
 
-    [[nodiscard]] bool has_failed() const noexcept { return has_failed_; }
+    [[nodiscard]] bool has_failed() const noexcept { return continuity_ == continuity::failed; }
 
     [[nodiscard]] bool is_damaged() const noexcept { return is_damaged_; }
 
@@ -176,7 +177,7 @@ public:
     /// The last complete snapshot, with sizes that include the head. Its id is 0 if there is none.
     [[nodiscard]] const snapshot_head& snapshot() const noexcept { return snapshot_; }
 
-    void request_snapshot() noexcept { has_gap_ = true; }
+    void request_snapshot() noexcept { continuity_ = std::max(continuity_, continuity::has_gap); }
 
     [[nodiscard]] bool needs_snapshot() const noexcept;
     [[nodiscard]] bool is_more_urgent_than(const persistence& other) const noexcept;
@@ -190,6 +191,15 @@ public:
     [[nodiscard]] std::uint64_t plan_reserve() noexcept { return reserved_growth_ = expected_growth(); }
 
 private:
+    /// The changes that the last snapshot and the journal lack. Each stage includes the ones before it. Only a complete
+    /// snapshot leads back: to `complete`, or to `has_gap` if a transfer has arrived while it was written.
+    enum class continuity : std::uint8_t {
+        complete,
+        has_gap,     ///< some batches of other nodes, as after a state transfer; so a snapshot is due
+        interrupted, ///< possibly this node's own changes; so commit groups wait for that snapshot
+        failed,      ///< the same, but the disk is not merely slow; so commit groups fail
+    };
+
     struct journaled_batch {
         std::uint64_t record;
         crdt::replica_id origin;
@@ -230,7 +240,7 @@ private:
 
     [[nodiscard]] std::uint64_t outdated_changes() const noexcept {
         return members_.list().formats().upgrades() + objects_.outdated_changes() +
-               delta_.retired().adoptions();
+               delta_.rejoin().retired().adoptions();
     }
 
     /// Records which batches other members hold, often enough for a replay to learn it before its log overflows.
@@ -274,12 +284,7 @@ private:
     coverage present_;
     /// Replaces `present_` once the snapshot that is being written is complete.
     std::optional<coverage> next_;
-    /// True from a state transfer or an interruption until the next snapshot: the journal lacks some batches.
-    bool has_gap_ = false;
-    /// True from an interruption until the next snapshot: the journal may lack even this node's own changes.
-    bool is_interrupted_ = false;
-    /// True if the journal is interrupted, and the disk is not merely slow. Nobody waits for the next snapshot then.
-    bool has_failed_ = false;
+    continuity continuity_ = continuity::complete;
     bool is_closed_ = false;
     bool is_damaged_ = false;
     bool is_filled_ = false;

@@ -126,7 +126,7 @@ void recovery::finish(restored_copy& copy) {
         // The objects may contain changes from batches that were not restored.
         std::vector<std::size_t> all(copy.objects.indices());
         std::iota(all.begin(), all.end(), std::size_t{0});
-        copy.delta.restore_leftovers(loop_.now(), all, copy.covered);
+        copy.delta.rejoin().restore_leftovers(loop_.now(), all, copy.covered);
     }
     copy.delta.end_restore(copy.changes, copy.has);
     copy.found.has_gap = copy.found.is_damaged || found_.journal.has_gap;
@@ -154,12 +154,11 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
                                                       &copy.delta.buffers());
     // The vector of a damaged snapshot is dropped. It would claim the unreadable objects, and no peer would send them.
     if (content.is_complete) {
-        copy.delta.retired().prepare_restore(loop_.now(), content.has);
-        copy.delta.restore_vector(content.has);
+        copy.delta.restore_vector(loop_.now(), content.has);
         for (batch_vector& each : content.watermarks) {
             // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
             if (each.leq(content.has)) {
-                copy.delta.marks().raise(std::move(each));
+                copy.delta.rejoin().marks().raise(std::move(each));
             }
         }
     } else {
@@ -171,7 +170,7 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     page.formats = std::move(content.formats);
     restore_members(copy, page);
     if (content.is_complete) {
-        copy.delta.unsent().restore(loop_.now(), std::move(content.unsent));
+        copy.delta.rejoin().unsent().restore(loop_.now(), std::move(content.unsent));
     }
     copy.covered = std::move(content.covered);
     copy.changes = copy.objects.changes();
@@ -211,9 +210,9 @@ void recovery::restore(restored_copy& copy, const record& found) {
                                  });
         copy.delta.set_observer(observer);
     } else if (found.kind == held_record) {
-        copy.delta.unsent().restore_held(
+        copy.delta.rejoin().unsent().restore_held(
             from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
-        copy.delta.unsent().trim();
+        copy.delta.rejoin().unsent().trim();
     } else if (found.kind == members_record) {
         const auto page = codec::decode<codec::members>(frames.front(), any_limits());
         if (!page.formats.empty()) {

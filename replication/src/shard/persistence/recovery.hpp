@@ -17,9 +17,9 @@
 #include "base/batch_vector.hpp"
 #include "cluster/clock_exchange.hpp"
 #include "cluster/member_exchange.hpp"
-#include "shard/delta/replicator.hpp"
 #include "shard/persistence/shard_log.hpp"
 #include "shard/persistence/snapshot.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
 #include <functional>

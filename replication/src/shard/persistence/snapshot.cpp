@@ -10,7 +10,7 @@
 
 #include "base/any_limits.hpp"
 #include "shard/delta/batch_frames.hpp"
-#include "shard/progress/watermarks.hpp"
+#include "shard/rejoin/watermarks.hpp"
 #include "shard/transfer/transfer_source.hpp"
 #include "shard/transfer/transfer_target.hpp"
 #include "storage/file_io.hpp"

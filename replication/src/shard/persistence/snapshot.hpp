@@ -48,7 +48,7 @@ struct snapshot_content {
     std::vector<codec::member> members;
     /// read_snapshot() also passes them to the catalog.
     std::vector<codec::data_format> formats;
-    /// The batches whose removals the node may have collected (shard/progress/watermarks.hpp).
+    /// The batches whose removals the node may have collected (shard/rejoin/watermarks.hpp).
     std::vector<batch_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
     /// snapshot was being written, or if they contain changes from batches that were not joined

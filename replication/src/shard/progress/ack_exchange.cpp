@@ -554,6 +554,7 @@ std::uint64_t ack_exchange::held_by_all(const crdt::replica_id& origin) const no
 // --- Settled time.
 
 void ack_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
+    // Control frames overtake batches. A time that counted on arrival would pass changes that are still under way.
     if (!from.claim || !from.claim->until.leq(joined_.entries())) {
         return;
     }

@@ -21,8 +21,8 @@ life_cycle::life_cycle(ack_exchange& acks, const life_cycle_options& options)
 }
 
 void life_cycle::begin(net::monotonic_time now) {
-    if (phase() == node_phase::loading) {
-        loading_.emplace(acks_, options_.loading, now);
+    if (phase() == node_phase::loading && !std::holds_alternative<held>(stage_)) {
+        stage_.emplace<loading>(acks_, options_.loading, now);
     }
     check();
 }
@@ -33,9 +33,23 @@ void life_cycle::load_again(net::monotonic_time now) {
 }
 
 void life_cycle::suspend() {
+    PHOENIX_ASSERT(phase() != node_phase::stopping, "a node that stops does not load again");
     acks_.set_phase(node_phase::loading);
-    loading_.reset();
+    if (!std::holds_alternative<held>(stage_)) {
+        stage_.emplace<suspended>();
+    }
+}
+
+void life_cycle::hold() noexcept {
+    stage_.emplace<held>();
+    awaits_turn_ = false;
     check();
+}
+
+void life_cycle::release(net::monotonic_time now) {
+    if (std::holds_alternative<held>(stage_)) {
+        stage_.emplace<loading>(acks_, options_.loading, now);
+    }
 }
 
 void life_cycle::set_has_data(bool has_data) {
@@ -46,10 +60,9 @@ void life_cycle::set_has_data(bool has_data) {
 }
 
 void life_cycle::check() const noexcept {
-    PHOENIX_ASSERT(!loading_ || phase() == node_phase::loading, "a node loads before it opens", phase());
-    PHOENIX_ASSERT(handover_.has_value() == (phase() == node_phase::stopping),
-                   "only a stopping node hands over", phase(), is_over_);
-    PHOENIX_ASSERT(handover_ || !is_over_, "a process ends after its handover", phase(), is_over_);
+    PHOENIX_ASSERT(std::holds_alternative<open>(stage_) == (phase() == node_phase::open) &&
+                       std::holds_alternative<handover>(stage_) == (phase() == node_phase::stopping),
+                   "peers are told the phase of the stage", phase(), stage_.index());
 }
 
 void life_cycle::link_down(link_id link) {
@@ -60,11 +73,10 @@ void life_cycle::link_down(link_id link) {
     if (evidence_) {
         evidence_->observe(found->second);
     }
-    if (loading_) {
-        loading_->link_down(found->second);
-    }
-    if (handover_) {
-        handover_->link_down(found->second);
+    if (loading* const load = std::get_if<loading>(&stage_)) {
+        load->link_down(found->second);
+    } else if (handover* const stopping = std::get_if<handover>(&stage_)) {
+        stopping->link_down(found->second);
     }
     check();
 }
@@ -79,15 +91,17 @@ bool life_cycle::take_turn(net::monotonic_time now) noexcept {
 
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
                          std::string_view unheard) {
-    awaited_ = loading_ && evidence_ ? evidence_->update(unheard) : std::string();
+    loading* const load = std::get_if<loading>(&stage_);
+    const handover* const stopping = std::get_if<handover>(&stage_);
+    awaited_ = load != nullptr && evidence_ ? evidence_->update(unheard) : std::string();
     const bool lacks_evidence = !awaited_.empty() && !options_.starts_leniently;
-    if (loading_ && loading_->is_done(now, named, needs_open_peer, lacks_evidence)) {
+    if (load != nullptr && load->is_done(now, named, needs_open_peer, lacks_evidence)) {
         PHOENIX_ASSERT(!lacks_evidence, "a node without data opens only on evidence");
-        skipped_peers_ = loading_->stalls().stalled();
+        skipped_peers_ = load->stalls().stalled();
         evidence_.reset();
-        loading_.reset();
+        stage_.emplace<open>();
         acks_.set_phase(node_phase::open);
-    } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {
+    } else if (stopping != nullptr && !is_over_ && stopping->is_done(now, named)) {
         is_over_ = true;
     } else {
         return false;
@@ -100,30 +114,30 @@ void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
     if (phase() == node_phase::stopping) {
         return;
     }
-    loading_.reset();
     acks_.set_phase(node_phase::stopping);
-    handover_.emplace(acks_, met_, now, options_.handover_max, has_leftovers);
+    stage_.emplace<handover>(acks_, met_, now, options_.handover_max, has_leftovers);
     check();
 }
 
 void life_cycle::leftovers_published() {
-    if (handover_) {
-        handover_->leftovers_published();
+    if (handover* const stopping = std::get_if<handover>(&stage_)) {
+        stopping->leftovers_published();
     }
 }
 
 std::uint64_t life_cycle::undelivered() const {
-    return handover_ ? handover_->undelivered() : 0;
+    return phase() == node_phase::stopping ? std::get<handover>(stage_).undelivered() : 0;
 }
 
 net::monotonic_time life_cycle::next() const noexcept {
     if (awaits_turn_) {
         return next_turn_;
     }
-    if (loading_) {
-        return loading_->next();
+    if (const loading* const load = std::get_if<loading>(&stage_)) {
+        return load->next();
     }
-    return handover_ && !is_over_ ? handover_->next() : net::no_deadline;
+    const handover* const stopping = std::get_if<handover>(&stage_);
+    return stopping != nullptr && !is_over_ ? stopping->next() : net::no_deadline;
 }
 
 } // namespace phoenix::replication

@@ -24,6 +24,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <variant>
 
 namespace phoenix::replication {
 
@@ -40,11 +41,11 @@ public:
     /// Returns to the phase `loading`, and stays there until load_again() is called.
     void suspend();
 
-    /// Like suspend(), for a node that is loading already.
-    void hold() noexcept {
-        loading_.reset();
-        awaits_turn_ = false;
-    }
+    /// Stops loading until release(), which alone can end this. Precondition: the phase is `loading`.
+    void hold() noexcept;
+
+    /// After hold(), begins to load anew. Otherwise, does nothing.
+    void release(net::monotonic_time now);
 
     /// Says whether the node has data of its own, as it has at first and once it has opened. Without such data, it needs
     /// evidence in order to open (start_evidence.hpp).
@@ -71,7 +72,8 @@ public:
     void stop(net::monotonic_time now, bool has_leftovers = false);
 
     [[nodiscard]] bool awaits_leftovers() const noexcept {
-        return handover_ && !is_over_ && handover_->has_leftovers();
+        const handover* const stopping = std::get_if<handover>(&stage_);
+        return stopping != nullptr && !is_over_ && stopping->has_leftovers();
     }
 
     void leftovers_published();
@@ -80,8 +82,8 @@ public:
 
     /// Calls stall_watch::record_progress() if the node is loading.
     void record_progress(node_id node) noexcept {
-        if (loading_) {
-            loading_->stalls().record_progress(node);
+        if (loading* const load = std::get_if<loading>(&stage_)) {
+            load->stalls().record_progress(node);
         }
     }
 
@@ -92,7 +94,10 @@ public:
     [[nodiscard]] const std::string& awaited() const noexcept { return awaited_; }
 
     /// Returns loading::is_blocked(); false in other phases.
-    [[nodiscard]] bool is_blocked() const noexcept { return loading_ && loading_->is_blocked(); }
+    [[nodiscard]] bool is_blocked() const noexcept {
+        const loading* const load = std::get_if<loading>(&stage_);
+        return load != nullptr && load->is_blocked();
+    }
 
     /// True if the handover has ended and the process may exit.
     [[nodiscard]] bool is_over() const noexcept { return is_over_; }
@@ -104,16 +109,29 @@ public:
     [[nodiscard]] net::monotonic_time next() const noexcept;
 
 private:
+    // | stage     | phase    | next stage                                              |
+    // | suspended | loading  | begin(): loading                                        |
+    // | held      | loading  | release(): loading                                      |
+    // | loading   | loading  | advance(): open, once the node has caught up            |
+    // | open      | open     | suspend(): suspended                                    |
+    // | handover  | stopping | none. advance() sets `is_over_` once the node may exit  |
+    //
+    // Also, stop() leads from any stage to handover, and hold() from the first three to held.
+    struct suspended {};
+
+    struct held {};
+
+    struct open {};
+
     void check() const noexcept;
 
     ack_exchange& acks_;
     life_cycle_options options_;
     std::set<node_id> met_;
-    std::optional<loading> loading_;
+    std::variant<suspended, held, loading, open, handover> stage_;
     /// Empty while the node has data of its own.
     std::optional<start_evidence> evidence_;
     std::string awaited_;
-    std::optional<handover> handover_;
     stalled_peers skipped_peers_;
     bool is_over_ = false;
     net::monotonic_time next_turn_{};

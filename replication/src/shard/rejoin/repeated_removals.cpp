@@ -6,7 +6,7 @@
 namespace phoenix::replication {
 
 void repeated_removals::members_changed() noexcept {
-    const auto& rows = context_.acks.members().rows();
+    const auto& rows = context_.members.rows();
     const auto own = rows.find(context_.objects.self().node);
     const std::uint64_t absences = own != rows.end() ? own->second.listing + own->second.exclusion : 0;
     if (std::exchange(absences_, absences) == absences) {

@@ -1,5 +1,6 @@
 #include "shard/rejoin/retired_origins.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -101,6 +102,9 @@ void retired_origins::admit_summary(net::monotonic_time now, const peer_link& fr
 }
 
 void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& summary) {
+    // All batches of a retired incarnation count as joined, so peers would skip the next ones of this process.
+    PHOENIX_ASSERT(!retires_self(summary), "a running incarnation is not retired",
+                   summary.replica.incarnation);
     context_.joined.vector.advance(summary.replica, summary.counter);
     ++adoptions_;
     origins_seen_ = 0;
@@ -109,13 +113,13 @@ void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& 
     batch_vector retired;
     retired.advance(summary.replica, summary.counter);
     context_.joined.log.erase_retired(retired);
-    context_.joined.sources.shorten(summary);
+    sources_.shorten(summary);
     context_.kept_together.shorten(summary);
-    context_.unsent.restore_held(retired);
+    unsent_.restore_held(retired);
     // A subscriber of the summary's own origin still has to learn that it needs a transfer.
     std::erase_if(context_.subscribers,
                   [&](const auto& each) { return retired.at(each.first) == batch_vector::retired; });
-    sources_.erase_retired();
+    selector_.erase_retired();
 }
 
 void retired_origins::prepare_restore(net::monotonic_time now, const batch_vector& has) {

@@ -16,8 +16,9 @@
 #include "base/batch_vector.hpp"
 #include "shard/delta/batch_builder.hpp"
 #include "shard/delta/delta_context.hpp"
+#include "shard/delta/source_selector.hpp"
 #include "shard/rejoin/uncovered_objects.hpp"
-#include "shard/transfer/source_selector.hpp"
+#include "shard/rejoin/unsent_changes.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -30,9 +31,11 @@ namespace phoenix::replication {
 class retired_origins {
 public:
     /// All arguments must outlive this object.
-    retired_origins(delta_context& context, batch_builder& own, const uncovered_objects& uncovered,
-                    source_selector& sources) noexcept
-        : context_(context), own_(own), uncovered_(uncovered), sources_(sources) {}
+    retired_origins(delta_context& context, batch_builder& own, source_selector& selector,
+                    state_sources& sources, unsent_changes& unsent,
+                    const uncovered_objects& uncovered) noexcept
+        : context_(context), own_(own), selector_(selector), sources_(sources), unsent_(unsent),
+          uncovered_(uncovered) {}
 
     /// Adopts the summaries that match this node's entries. Throws errc::stale if one contradicts them.
     void admit(net::monotonic_time now, const peer_link& from, const batch_vector& has);
@@ -81,8 +84,10 @@ private:
 
     delta_context& context_;
     batch_builder& own_;
+    source_selector& selector_;
+    state_sources& sources_;
+    unsent_changes& unsent_;
     const uncovered_objects& uncovered_;
-    source_selector& sources_;
     std::function<void(std::uint64_t)> overtake_;
     /// The batches of this process's former incarnations, and the origins among them whose changes were repeated.
     batch_vector made_;

@@ -26,11 +26,11 @@ void uncovered_objects::add(const std::vector<std::size_t>& indices) {
 
 void uncovered_objects::cover_by(const batch_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
-    context_.joined.sources.add_leftovers(has);
+    sources_.add_leftovers(has);
     for (const auto& [origin, number] : has) {
         if (has_new_objects_ && number > context_.joined.vector.at(origin) &&
             !batch_vector::is_summary(number)) {
-            context_.acks.members().add_uncovered(origin, number);
+            context_.members.add_uncovered(origin, number);
         }
     }
     has_new_objects_ = false;
@@ -50,7 +50,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = net::no_deadline;
-    if (!is_under_way && !unnumbered_.empty() && context_.marks.probe_staleness()) {
+    if (!is_under_way && !unnumbered_.empty() && marks_.probe_staleness()) {
         publish_some(unnumbered_);
         due = !unnumbered_.empty() ? now : due;
     }
@@ -70,7 +70,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     if (publish_due_ > now) {
         return std::min(due, publish_due_);
     }
-    if (!is_under_way && context_.marks.probe_staleness()) {
+    if (!is_under_way && marks_.probe_staleness()) {
         publish_some(is_receiving);
     }
     return due;
@@ -133,7 +133,7 @@ std::size_t uncovered_objects::publish(std::size_t index) {
     if (found == nullptr) {
         return 0;
     }
-    const auto writers = context_.marks.writers_to_hand_over();
+    const auto writers = marks_.writers_to_hand_over();
     const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
     const stored_object& object = part ? *part : *found;
     context_.counters.stale_handovers += writers ? 1 : 0;

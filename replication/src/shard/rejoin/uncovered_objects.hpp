@@ -7,7 +7,7 @@
 // A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
 // changes belong to no batch, so this node publishes them at once.
 //
-// Publishing sends whole objects. If this node is stale (shard/progress/watermarks.hpp), they may contain data that the
+// Publishing sends whole objects. If this node is stale (watermarks.hpp), they may contain data that the
 // others have removed and forgotten, and a batch cannot be taken back. So nothing is published until the node has a
 // peer, and knows whether it is stale. Not thread-safe.
 #pragma once
@@ -17,6 +17,7 @@
 #include "base/batch_vector.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/progress/peer_link.hpp"
+#include "shard/rejoin/watermarks.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -26,7 +27,8 @@ namespace phoenix::replication {
 
 class uncovered_objects {
 public:
-    explicit uncovered_objects(delta_context& context) noexcept : context_(context) {}
+    uncovered_objects(delta_context& context, watermarks& marks, state_sources& sources) noexcept
+        : context_(context), marks_(marks), sources_(sources) {}
 
     /// Returns a list of store indexes. The caller appends each object that a transfer from this peer has changed.
     [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from) noexcept;
@@ -78,6 +80,8 @@ private:
     void check(bool is_receiving) const noexcept;
 
     delta_context& context_;
+    watermarks& marks_;
+    state_sources& sources_;
     std::vector<std::size_t> indices_;
     /// The size of `indices_` when duplicates were last removed.
     std::size_t distinct_ = 0;

@@ -1,9 +1,9 @@
 #include "shard/rejoin/unsent_changes.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "shard/delta/batch_frames.hpp"
-#include "shard/delta/delta_context.hpp"
 #include "shard/progress/progress_queries.hpp"
 
 #include <algorithm>
@@ -45,6 +45,9 @@ std::size_t unsent_changes::bytes() const noexcept {
 }
 
 void unsent_changes::add(const crdt::replica_id& origin, logged_batch batch) noexcept {
+    PHOENIX_ASSERT(batch.last <= context_.joined.vector.at(origin),
+                   "the objects have the changes of an evicted batch", batch.last,
+                   context_.joined.vector.at(origin));
     try {
         if (batch.last > held_.at(origin)) {
             update_held(origin);
@@ -113,9 +116,9 @@ void unsent_changes::update_held(const crdt::replica_id& origin) {
     if (held_.at(origin) >= acks.joined().at(origin)) {
         return;
     }
-    std::uint64_t held = held_by_survivors(acks.peers(), acks.members(), origin);
-    if (on_disk_ && !acks.members().is_cluster() && batches_.bytes() < unsynced_bytes_max) {
-        for (const node_id node : awaited_members(acks.peers(), acks.members())) {
+    std::uint64_t held = held_by_survivors(acks.peers(), context_.members, origin);
+    if (on_disk_ && !context_.members.is_cluster() && batches_.bytes() < unsynced_bytes_max) {
+        for (const node_id node : awaited_members(acks.peers(), context_.members)) {
             held = std::min(held, on_disk_(node, origin));
         }
     }

@@ -24,7 +24,7 @@
 #include <phoenix/replication/detail/store/object_store.hpp>
 
 #include "base/batch_vector.hpp"
-#include "shard/delta/batch_log.hpp"
+#include "shard/delta/delta_context.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -35,8 +35,6 @@
 #include <vector>
 
 namespace phoenix::replication {
-
-struct delta_context;
 
 /// The join of consecutive batches of one origin.
 struct delta_interval {

@@ -121,7 +121,7 @@ std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from)
     const auto is_missing = [&](const batch_vector& mark) {
         return !mark.leq(from.has);
     };
-    if (std::ranges::any_of(context_.marks.all(), is_missing) ||
+    if (std::ranges::any_of(rejoin_.marks().all(), is_missing) ||
         std::ranges::any_of(context_.acks.links(), is_ahead)) {
         return errc::stale;
     }
@@ -155,7 +155,7 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     const peer_link* complete = nullptr;
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
-        if (has.leq(context_.joined.vector.entries()) || !context_.marks.accepts_transfer(link)) {
+        if (has.leq(context_.joined.vector.entries()) || !rejoin_.marks().accepts_transfer(link)) {
             continue;
         }
         const peer_link& from = context_.acks.links().at(link);
@@ -194,8 +194,7 @@ bool incoming_transfer::is_fed() const {
 net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, const peer_link& from) {
     const auto earlier = completed_.find(from.peer.node);
     const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
-    context_.joined.sources.add_transfer(context_.marks.with_marks_of(from.id, from.has),
-                                         context_.joined.vector.entries());
+    rejoin_.transfer_requested(from);
     target_.emplace(++requests_, from.id, now);
     context_.out.log(net::log_level::info, "transfer_requested",
                      fmt::format("requesting a state transfer from node {}", from.peer.node),
@@ -256,7 +255,7 @@ void incoming_transfer::take(net::monotonic_time now, const peer_link& from,
     // node became stale before delivering them.
     const bool is_repair = sync_ && from.has.leq(context_.joined.vector.entries());
     std::vector<std::size_t> repaired;
-    acknowledge(now, from, join(is_repair ? repaired : uncovered_.changed_by(from)));
+    acknowledge(now, from, join(is_repair ? repaired : rejoin_.uncovered().changed_by(from)));
 }
 
 void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link& from,
@@ -291,7 +290,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             return cancel(now, from);
         }
         if (target->is_atomic()) {
-            target->take_held(context_.objects, context_.options.frames, uncovered_.changed_by(from));
+            target->take_held(context_.objects, context_.options.frames,
+                              rejoin_.uncovered().changed_by(from));
         }
         const batch_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
@@ -313,14 +313,14 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
                 return cancel(now, from);
             }
         }
-        if (!context_.marks.accepts_transfer(from.id)) {
+        if (!rejoin_.marks().accepts_transfer(from.id)) {
             // Old batches from another peer have made this node stale. Data in these batches may have been removed
             // since, and the transfer may lack those removals.
             finish_sync(now, from, errc::stale);
             return cancel(now, from);
         }
         warn_if_stale(from);
-        const auto& members = context_.acks.members().rows();
+        const auto& members = context_.members.rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
             // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
             // only if it is unknown here. Marking a known type would make this node incomplete. If the changes no
@@ -343,7 +343,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         }
         // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
         // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
-        const batch_vector marks = context_.marks.with_marks_of(from.id, {});
+        const batch_vector marks = rejoin_.marks().with_marks_of(from.id, {});
         std::erase_if(announced_, [&](const auto& each) {
             const peer_link& other = context_.acks.links().at(each.first);
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
@@ -362,7 +362,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
 }
 
 void incoming_transfer::warn_if_stale(const peer_link& from) {
-    if (!context_.marks.writers_to_hand_over(from.id)) {
+    if (!rejoin_.marks().writers_to_hand_over(from.id)) {
         return;
     }
     ++context_.counters.stale_handovers;
@@ -394,7 +394,7 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
 }
 
 void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering) {
-    uncovered_.cover_by(covering, now);
+    rejoin_.uncovered().cover_by(covering, now);
     const crdt::reclaimer::scope deferring(context_.objects.reclaimer());
     target_.reset();
     incomplete_due_ = net::no_deadline;

@@ -22,7 +22,7 @@
 #include "base/batch_vector.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/progress/peer_link.hpp"
-#include "shard/rejoin/uncovered_objects.hpp"
+#include "shard/rejoin/rejoiner.hpp"
 #include "shard/transfer/transfer_target.hpp"
 
 #include <cstdint>
@@ -36,8 +36,8 @@ class incoming_transfer {
 public:
     using sync_callback = std::function<void(const result<transfer_status>&)>;
 
-    incoming_transfer(delta_context& context, uncovered_objects& uncovered) noexcept
-        : context_(context), uncovered_(uncovered) {}
+    incoming_transfer(delta_context& context, rejoiner& rejoin) noexcept
+        : context_(context), rejoin_(rejoin) {}
 
     [[nodiscard]] bool is_active() const noexcept { return target_.has_value(); }
 
@@ -122,7 +122,7 @@ private:
     void check() const noexcept;
 
     delta_context& context_;
-    uncovered_objects& uncovered_;
+    rejoiner& rejoin_;
     std::optional<transfer_target> target_;
     /// The requested full sync. If `target_` is set too, it is the transfer for this request.
     std::optional<sync_request> sync_;

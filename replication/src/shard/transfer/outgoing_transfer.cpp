@@ -26,11 +26,11 @@ std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t 
 }
 
 bool outgoing_transfer::is_handing_over() const {
-    return !to_.lacks_watermark && context_.marks.writers_to_hand_over(to_.id).has_value();
+    return !to_.lacks_watermark && rejoin_.marks().writers_to_hand_over(to_.id).has_value();
 }
 
 net::monotonic_time outgoing_transfer::objects_due(net::monotonic_time now) {
-    const bool makes_progress = !sender_.window().empty() && !context_.unsent.is_covered_by(to_.has);
+    const bool makes_progress = !sender_.window().empty() && !rejoin_.unsent().is_covered_by(to_.has);
     if (makes_progress || objects_due_ == net::no_deadline) {
         objects_due_ = net::later(now, context_.options.stall_max / 2);
     }
@@ -42,7 +42,7 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         // If the peer still lacks batches after this transfer, it gets another announcement when the transfer ends.
         return net::no_deadline;
     }
-    if (is_handing_over() && context_.unsent.find_interval(to_.has) == nullptr && objects_due(now) > now) {
+    if (is_handing_over() && rejoin_.unsent().find_interval(to_.has) == nullptr && objects_due(now) > now) {
         next_announcement_ = {};
         return objects_due_;
     }
@@ -66,7 +66,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (source_ && !source_->is_over()) {
         throw_error(errc::protocol_violation, "expected one transfer at a time, found a request for another");
     }
-    const delta_interval* const interval = context_.unsent.find_interval(to_.has);
+    const delta_interval* const interval = rejoin_.unsent().find_interval(to_.has);
     if (is_handing_over() && (interval != nullptr || objects_due(now) > now)) {
         begin_deltas(message.transfer, interval);
     } else {
@@ -90,7 +90,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
 }
 
 void outgoing_transfer::send_begin() {
-    context_.unsent.split_after(brings_);
+    rejoin_.unsent().split_after(brings_);
     const crdt::timestamp& latest = context_.objects.timestamps().last();
     const codec::transfer_begin begin{.transfer = source_->id(),
                                       .has = to_wire(brings_),
@@ -159,7 +159,7 @@ void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
         since_ = 0;
     }
     source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());
-    if (auto writers = context_.marks.writers_to_hand_over(to_.id)) {
+    if (auto writers = rejoin_.marks().writers_to_hand_over(to_.id)) {
         source_->keep_only(*std::move(writers));
         ++context_.counters.stale_handovers;
         context_.out.log(net::log_level::warning, "transfer_stale",

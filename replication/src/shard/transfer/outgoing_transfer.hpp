@@ -12,7 +12,7 @@
 // in one turn, and joined in one turn. That is impossible if they are too large, or if the block comes after the first
 // frame. A transfer that only replaces a backlog (backlog_watch.hpp) is then withdrawn, and the batches are sent.
 //
-// A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
+// A stale node (shard/rejoin/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
 // it has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its
 // objects, reduced to the data of the batches' origins. Not thread-safe.
 #pragma once
@@ -26,6 +26,7 @@
 #include "shard/delta/batch_sender.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/progress/peer_link.hpp"
+#include "shard/rejoin/rejoiner.hpp"
 #include "shard/transfer/transfer_source.hpp"
 
 #include <cstddef>
@@ -66,9 +67,9 @@ private:
 class outgoing_transfer {
 public:
     /// `sender` sends batches to the same peer. All arguments must outlive the transfer.
-    outgoing_transfer(delta_context& context, batch_sender& sender, const peer_link& to,
+    outgoing_transfer(delta_context& context, rejoiner& rejoin, batch_sender& sender, const peer_link& to,
                       transfer_progress& interrupted) noexcept
-        : context_(context), sender_(sender), to_(to), interrupted_(interrupted) {}
+        : context_(context), rejoin_(rejoin), sender_(sender), to_(to), interrupted_(interrupted) {}
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
@@ -134,6 +135,7 @@ private:
     void check() const noexcept;
 
     delta_context& context_;
+    rejoiner& rejoin_;
     batch_sender& sender_;
     const peer_link& to_;
     transfer_progress& interrupted_;

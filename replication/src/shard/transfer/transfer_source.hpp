@@ -9,6 +9,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
+#include "shard/delta/corruption_check.hpp"
 #include "shard/delta/readable_types.hpp"
 
 #include <cstddef>
@@ -31,12 +32,6 @@ struct transfer_mark {
     std::uint64_t until = 0;
     /// The types of which the peer's version cannot hold all data (codec::transfer_end::left_out).
     std::set<std::uint64_t> left_out = {};
-};
-
-/// Finds objects whose memory is damaged (state_index::prepare_check, state_index::is_corrupt). Both may be unset.
-struct corruption_check {
-    std::function<bool(const stored_object&)> prepare = {};
-    std::function<bool(const stored_object&)> is_corrupt = {};
 };
 
 class transfer_source {

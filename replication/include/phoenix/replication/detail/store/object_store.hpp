@@ -7,7 +7,7 @@
 //
 // An object exists from its first change until collect() erases it. Local
 // changes are joined into the object's state and into its pending delta. That delta is later sent to other nodes in a
-// batch (shard/delta/replicator.hpp). Deltas from other nodes are joined only into the state. All changes, local and
+// batch (shard/replicator/replicator.hpp). Deltas from other nodes are joined only into the state. All changes, local and
 // remote, are numbered in one sequence, so that a state transfer can be limited to recent changes. References into a
 // state are valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once

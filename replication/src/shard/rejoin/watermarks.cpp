@@ -1,4 +1,4 @@
-#include "shard/progress/watermarks.hpp"
+#include "shard/rejoin/watermarks.hpp"
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>

@@ -1,4 +1,4 @@
-#include "shard/delta/replicator.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/config.hpp>
@@ -38,14 +38,9 @@ replicator::replicator(object_store& objects, member_list& members, const delta_
     : objects_(objects), options_(options),
       joined_(options.buffer_bytes_max, options.buffer_batches_max, evicted_samples_for(options)),
       acks_(objects, joined_.vector, options_.acks, options_.frames, out_, members),
-      marks_(acks_, joined_.sources, options_.frames),
-      context_{objects_, options_, joined_, acks_, marks_, out_, counters_}, own_(context_),
-      uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
+      context_{objects_, options_, joined_, acks_, members, out_, counters_} {
     options_.validate();
     objects_.limit_values(options_.frames.object_bytes_max);
-    joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
-        context_.unsent.add(origin, std::move(batch));
-    });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
                     fmt::format("node_options: expected tuning.delta.frames.key_bytes_max to be at least "
@@ -90,7 +85,7 @@ void replicator::link_up(net::monotonic_time now, link_id link, const link_peer&
         reported.round_trip = peer.round_trip;
     }
     links_.emplace(std::piecewise_construct, std::tuple(link),
-                   std::forward_as_tuple(now, context_, reported, peer, uncovered_, interrupted_));
+                   std::forward_as_tuple(now, context_, reported, peer, rejoin_, interrupted_));
     sources_.link_up(now, reported);
     check();
 }
@@ -99,8 +94,6 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
     if (const auto found = links_.find(link); found != links_.end()) {
         incoming_.link_down(now, found->second.peer);
         found->second.transfer.interrupt();
-        // The peer may reach the majority before this node does.
-        context_.unsent.split_after(found->second.peer.has);
         sources_.link_down(now, found->second.peer);
         std::erase_if(context_.subscribers,
                       [link](const auto& each) { return each.second.size() == each.second.count(link); });
@@ -112,8 +105,7 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
         links_.erase(found);
         std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
     }
-    // The vector of an absent peer is about to be dropped (peer_table::retire).
-    context_.unsent.update_held();
+    rejoin_.link_down(link);
     // If link_up() failed midway, `acks_` can have a link that is not in `links_`.
     acks_.link_down(now, link);
     check();
@@ -159,7 +151,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
         return incoming_.receive(now, link.peer, frame);
     case frame_kind::transfer_end:
         if (const batch_vector* const brought = incoming_.find_vector(link.peer)) {
-            retired_.admit(now, link.peer, *brought);
+            rejoin_.retired().admit(now, link.peer, *brought);
         }
         [[fallthrough]];
     case frame_kind::transfer_begin:
@@ -174,7 +166,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
 }
 
 void replicator::receive_ack(net::monotonic_time now, link_state& link, codec::ack message) {
-    retired_.admit(now, link.peer, message);
+    rejoin_.retired().admit(now, link.peer, message);
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
@@ -216,26 +208,17 @@ void replicator::receive_ack_request(net::monotonic_time now, link_state& from) 
 
 void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
-    apply_members();
-    retired_.serve(now);
-    if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
-        wake_at(now);
-    }
-    publish_uncovered(now);
-    wake_at(own_.close_if_due(now,
-                              own_.is_open() && !has_uncounted_lag() ? own_in_flight() : in_flight::nothing));
+    // The rare cases come first, since they may add changes to the open batch.
+    wake_at(rejoin_.serve(now));
+    close_batch_if_due(now);
+
+    // Ask the peers for what this node lacks. Then send them what they lack, and the acks.
     wake_at(incoming_.serve(now));
     wake_at(sources_.serve(now, incoming_.is_active()));
-    for (; !watched_.empty(); watched_.pop_back()) {
-        acks_.agenda().wake(*watched_.back());
-    }
-    acks_.wake_due(now);
-    if (own_.is_open() && acks_.needs_closed_batch(now)) {
-        own_.close(now);
-    }
-    offer_batches();
+    wake_links(now);
     serve_links(now);
-    wake_at(note_changes(now));
+
+    note_changes(now);
     trim_log(now);
     serve_large_values(now);
     for (const protocol_output::outgoing& each : out_.frames) {
@@ -246,19 +229,21 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
     check();
 }
 
-void replicator::publish_uncovered(net::monotonic_time now) {
-    const auto is_publishing = [&] {
-        return !uncovered_.is_empty() && (links_.empty() || !uncovered_.last_batch().empty()) &&
-               is_under_way(uncovered_.last_batch());
-    };
-    wake_at(uncovered_.serve(now, incoming_.is_active(), is_publishing()));
-    if (is_publishing()) {
-        // The next objects are published only after the peers have acknowledged the previous ones.
-        request_acks();
-    }
+void replicator::close_batch_if_due(net::monotonic_time now) {
+    const bool may_wait = own_.is_open() && !has_uncounted_lag();
+    wake_at(own_.close_if_due(now, may_wait ? own_in_flight() : in_flight::nothing));
 }
 
-void replicator::offer_batches() {
+void replicator::wake_links(net::monotonic_time now) {
+    for (; !watched_.empty(); watched_.pop_back()) {
+        acks_.agenda().wake(*watched_.back());
+    }
+    acks_.wake_due(now);
+    // The time in an ack promises that all earlier local changes are in batches. If one were still pending, a peer
+    // could remove an object as expired although this node has extended its deadline.
+    if (own_.is_open() && acks_.needs_closed_batch(now)) {
+        own_.close(now);
+    }
     joined_.vector.visit_changes(offered_, [this](const crdt::replica_id& origin, std::uint64_t) {
         if (origin != self()) {
             return for_each_subscriber(origin, [&](batch_sender& sender) { sender.offer(origin); });
@@ -282,8 +267,8 @@ void replicator::serve_links(net::monotonic_time now) {
         } catch (const std::exception& e) {
             // Part of the output may be missing, so the link must be closed.
             out_.fail(each->id, e.what());
-            // The time in an ack promises that all earlier local changes are in batches. serve_transfer() may have added
-            // pending changes before it threw. In that case, the next tick serves the remaining links.
+            // serve_transfer() may have added pending changes before it threw, which the time in an ack must not pass.
+            // In that case, the next tick serves the remaining links.
             must_stop = own_.is_open();
         }
     }
@@ -293,18 +278,18 @@ net::monotonic_time replicator::next_tick() const noexcept {
     return std::min(next_tick_, acks_.next_due());
 }
 
-net::monotonic_time replicator::note_changes(net::monotonic_time now) {
-    // True if the batches in this node's version vector contain every change in the store.
-    const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
+void replicator::note_changes(net::monotonic_time now) {
+    // A transfer leaves out the changes up to an entry of the history if the peer has the entry's batches. So these
+    // batches must contain every change in the store.
+    const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && rejoin_.uncovered().is_empty();
     if (!is_in_batches || objects_.changes() == acks_.history().last()) {
-        return net::no_deadline;
+        return;
     }
-    if (next_note_ <= now) {
-        acks_.history().add(objects_.changes(), joined());
-        next_note_ = net::later(now, between_notes);
-        return net::no_deadline;
+    if (now < next_note_) {
+        return wake_at(next_note_);
     }
-    return next_note_;
+    acks_.history().add(objects_.changes(), joined());
+    next_note_ = net::later(now, between_notes);
 }
 
 void replicator::trim_log(net::monotonic_time now) {
@@ -312,8 +297,9 @@ void replicator::trim_log(net::monotonic_time now) {
         return;
     }
     next_trim_ = net::later(now, acks_.pace().round());
-    if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
-        context_.unsent.trim();
+    unsent_changes& unsent = rejoin_.unsent();
+    if (!unsent.empty() && !links_.empty()) [[unlikely]] {
+        unsent.trim();
     }
     // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
     if (!objects_.skipped_types().empty()) {
@@ -324,17 +310,15 @@ void replicator::trim_log(net::monotonic_time now) {
         if (held.at(origin) == 0) {
             // A placed shard also waits for the disks of its other copies. But it keeps nothing for excluded members,
             // since the logs of all shards together could fill the memory.
-            held.advance(origin, acks_.members().is_cluster() ? acks_.held_by_all(origin)
-                                                              : context_.unsent.update_held().at(origin));
+            held.advance(origin, members().is_cluster() ? acks_.held_by_all(origin)
+                                                        : unsent.update_held().at(origin));
         }
         return held.at(origin) >= number;
     });
-    if (!marks_.all().empty()) {
-        // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
-        joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
-            return marks_.covers(origin, number);
-        });
-    }
+    // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
+    joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
+        return rejoin_.marks().covers(origin, number);
+    });
 }
 
 void replicator::serve_large_values(net::monotonic_time now) {
@@ -355,17 +339,9 @@ void replicator::serve_large_values(net::monotonic_time now) {
     }
 }
 
-void replicator::apply_members() {
-    const member_list& members = acks_.members();
-    if (members_revision_ == members.changes().count()) {
-        return;
-    }
-    members_revision_ = members.changes().count();
-    removals_.members_changed();
-}
-
 void replicator::serve(net::monotonic_time now, link_state& link) {
     net::monotonic_time due = net::no_deadline;
+    // Before its first ack, nobody knows which batches the peer lacks.
     if (link.peer.has_acked) {
         due = link.sender.serve(now);
         due = std::min(due, link.backlog.serve(now));
@@ -396,16 +372,16 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
         // The peer must know which batches cover the transferred objects. So this node first puts every change into a
         // batch, including changes that arrived without one. It then reports these batches to the peer.
-        const bool is_held = uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        const bool is_held = rejoin_.uncovered().is_held_by(link.peer, incoming_.is_active_beside(link.peer));
         // Published objects could show a part of a block.
         if (!is_held && link.transfer.withdraw_for_blocks()) {
             return true;
         }
-        if (!is_held && !marks_.probe_staleness()) {
+        if (!is_held && !rejoin_.marks().probe_staleness()) {
             link.sender.set_progress(now);
             return false;
         }
-        const bool is_ready = is_held || uncovered_.publish_some(incoming_.is_active());
+        const bool is_ready = is_held || rejoin_.uncovered().publish_some(incoming_.is_active());
         if (own_.is_open()) {
             own_.close(now);
             // The next tick sends the new batch.
@@ -423,9 +399,9 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
 }
 
 bool replicator::is_under_way(const batch_vector& batches) const {
-    return (links_.empty() && !marks_.is_only_copy()) || std::ranges::any_of(links_, [&](const auto& each) {
-               return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
-           });
+    return std::ranges::any_of(links_, [&](const auto& each) {
+        return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
+    });
 }
 
 in_flight replicator::own_in_flight() const {
@@ -461,24 +437,9 @@ bool replicator::has_uncounted_lag() const {
     return last == nullptr || objects_.pending_changes() * last->bytes >= last->changes * uncounted_bytes_max;
 }
 
-void replicator::publish_leftovers(net::monotonic_time now) {
-    while (!uncovered_.is_elsewhere()) {
-        uncovered_.publish_some(incoming_.is_active());
-        own_.close(now);
-    }
-}
-
-bool replicator::try_publish_leftovers(net::monotonic_time now) {
-    if (!uncovered_.is_elsewhere() && !marks_.probe_staleness()) {
-        return false;
-    }
-    publish_leftovers(now);
-    return true;
-}
-
 void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
-    retired_.end_incarnation();
+    rejoin_.retired().end_incarnation();
     own_.begin_incarnation();
     objects_.set_self({objects_.self().node, incarnation});
     acks_.guard().reset_fenced();
@@ -508,10 +469,10 @@ void replicator::check() const noexcept {
                    links_.size(), acks_.links().size());
 }
 
-void replicator::restore_vector(const batch_vector& has) {
+void replicator::restore_vector(net::monotonic_time now, const batch_vector& has) {
+    rejoin_.prepare_restore(now, has);
     // A snapshot does not say which of its batches were atomic.
     context_.kept_together.merge(has);
-    joined_.sources.add_origins(has);
     for (const auto& [origin, number] : has) {
         joined_.vector.advance(origin, number);
     }
@@ -553,22 +514,14 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     } else {
         batch_vector whole;
         whole.advance(origin, head.last);
-        restore_leftovers(now, changed, whole);
+        rejoin_.restore_leftovers(now, changed, whole);
     }
-}
-
-void replicator::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
-                                   const batch_vector& has) {
-    joined_.sources.add_origins(has);
-    uncovered_.add(indices);
-    uncovered_.cover_by(has, now);
 }
 
 void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
     // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
-    // promise would be false while a batch is open, or while some changes have arrived without their batches
-    // (`uncovered_`).
-    if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
+    // promise would be false while a batch is open, or while some changes have arrived without their batches.
+    if (rejoin_.uncovered().is_empty() && !own_.is_open() && changes > 0) {
         acks_.history().add(changes, has);
         if (objects_.changes() > changes) {
             acks_.history().add(objects_.changes(), joined());
@@ -576,42 +529,16 @@ void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
     }
 }
 
-batch_vector replicator::covered() const {
-    batch_vector all = joined();
-    all.merge(uncovered_.covered_by());
-    for (const auto& [id, link] : links_) {
-        if (incoming_.is_active()) {
-            all.merge(link.peer.has);
-        }
-    }
-    return all;
-}
-
-bool replicator::hand_over(net::monotonic_time now) {
-    if (incoming_.is_active() || removals_.is_due()) {
-        return false;
-    }
-    publish_leftovers(now);
-    const auto has_all = [all = covered()](const auto& each) {
-        const peer_link& peer = each.second;
-        return !peer.has_further_watermark || peer.phase != codec::node_phase::open || all.leq(peer.has);
-    };
-    return !own_.is_open() && std::ranges::all_of(acks_.links(), has_all);
-}
-
 void replicator::drop_state() {
     PHOENIX_ASSERT(links_.empty() && joined_.vector.at(self()) == 0,
                    "a node drops its state before its new incarnation has links or batches", links_.size(),
                    joined_.vector.at(self()));
     objects_.drop_all();
+    rejoin_.drop_state();
     joined_.vector.assign({});
     joined_.log.clear();
-    context_.unsent.clear();
     context_.kept_together = {};
-    joined_.sources = {};
-    marks_.clear();
     acks_.history() = {};
-    uncovered_.reset();
     incoming_.reset();
     interrupted_ = {};
 }

@@ -1,4 +1,4 @@
-#include "shard/progress/state_sources.hpp"
+#include "shard/rejoin/state_sources.hpp"
 
 #include <algorithm>
 #include <utility>

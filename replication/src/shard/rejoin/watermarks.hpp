@@ -20,7 +20,7 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "shard/progress/state_sources.hpp"
+#include "shard/rejoin/state_sources.hpp"
 
 #include <cstdint>
 #include <map>

@@ -1,4 +1,4 @@
-#include "shard/transfer/source_selector.hpp"
+#include "shard/delta/source_selector.hpp"
 
 #include <phoenix/replication/detail/identity.hpp>
 

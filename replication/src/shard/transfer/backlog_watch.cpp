@@ -1,4 +1,4 @@
-#include "shard/delta/backlog_watch.hpp"
+#include "shard/transfer/backlog_watch.hpp"
 
 #include <algorithm>
 

@@ -12,7 +12,7 @@
 // their vectors to each other (shard/progress/ack_exchange.hpp). As a result, a batch that reached one peer reaches all
 // nodes, even if the node that made it dies. Each node takes it from one peer (source_selector.hpp). Batches are kept in a
 // bounded log. A peer that needs an evicted batch requests a state transfer instead (outgoing_transfer.hpp,
-// incoming_transfer.hpp).
+// incoming_transfer.hpp). All rare cases, such as the return of a node after a long absence, are in rejoiner.hpp.
 //
 // Peers that know the cluster's secret are trusted. A protocol violation closes only the link to the offending peer,
 // and the limits of delta_options hold for all input. But a faulty peer can make nodes diverge permanently and
@@ -30,20 +30,18 @@
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 
-#include "shard/delta/backlog_watch.hpp"
 #include "shard/delta/batch_builder.hpp"
 #include "shard/delta/batch_receiver.hpp"
 #include "shard/delta/batch_sender.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/delta/joined_batches.hpp"
 #include "shard/delta/lag_watch.hpp"
+#include "shard/delta/source_selector.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "shard/rejoin/repeated_removals.hpp"
-#include "shard/rejoin/retired_origins.hpp"
-#include "shard/rejoin/uncovered_objects.hpp"
+#include "shard/rejoin/rejoiner.hpp"
+#include "shard/transfer/backlog_watch.hpp"
 #include "shard/transfer/incoming_transfer.hpp"
 #include "shard/transfer/outgoing_transfer.hpp"
-#include "shard/transfer/source_selector.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -54,13 +52,13 @@
 
 namespace phoenix::replication {
 
-class replicator final : public protocol {
+class replicator final : public protocol, private rejoin_host {
 public:
     struct link_state {
         link_state(net::monotonic_time now, delta_context& context, peer_link& to, const link_peer& process,
-                   uncovered_objects& uncovered, transfer_progress& interrupted)
+                   rejoiner& rejoin, transfer_progress& interrupted)
             : peer(to), sender(context, to, process.window_bytes, process.capabilities.types),
-              receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted),
+              receiver(context, sender, to), transfer(context, rejoin, sender, to, interrupted),
               backlog(context, to, sender, transfer), lag(context, to, sender, now) {}
 
         peer_link& peer;
@@ -117,7 +115,7 @@ public:
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return context_.buffers; }
 
     /// Asks all peers for an immediate ack on the batches made so far, because a caller is waiting for the acks.
-    void request_acks() noexcept;
+    void request_acks() noexcept override;
 
     /// True if writers should wait, because a peer exceeds delta_options::lag_max.
     [[nodiscard]] bool has_lagging_peer() const noexcept { return lagging_ > 0; }
@@ -125,16 +123,6 @@ public:
     /// True if delta_options::lag_max is set, and the open batch is probably large enough to matter for it. The next tick
     /// then closes the batch.
     [[nodiscard]] bool has_uncounted_lag() const;
-
-    /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node. Does
-    /// nothing if a peer that is not stopping has all of them. Called before a node gives up its objects, since the
-    /// changes might exist nowhere else. Precondition: the node knows whether it is stale, or nothing is ever
-    /// forgotten.
-    void publish_leftovers(net::monotonic_time now);
-
-    /// Like publish_leftovers(), but returns false if the node must first learn whether it is stale. In that case, call
-    /// it again after each tick.
-    [[nodiscard]] bool try_publish_leftovers(net::monotonic_time now);
 
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
@@ -144,29 +132,21 @@ public:
         incoming_.request_full_sync(node, std::move(callback));
     }
 
-    [[nodiscard]] retired_origins& retired() noexcept { return retired_; }
+    // --- Rare cases.
 
-    [[nodiscard]] const retired_origins& retired() const noexcept { return retired_; }
+    [[nodiscard]] rejoiner& rejoin() noexcept { return rejoin_; }
 
-    // --- Stale nodes, which have missed removals that the others have collected (shard/progress/watermarks.hpp).
+    [[nodiscard]] const rejoiner& rejoin() const noexcept { return rejoin_; }
 
-    /// Returns the watermark protocol, which must be added to the node before this machine.
-    [[nodiscard]] watermarks& marks() noexcept { return marks_; }
-
-    /// The changes that this node would have to hand over, and that are no longer in the log.
-    [[nodiscard]] unsent_changes& unsent() noexcept { return context_.unsent; }
-
-    /// Makes batches of the changes that no peer has. Returns true once the relevant peers have everything that this
-    /// node has. A peer is relevant if it is in the phase `open` and has a watermark that this node lacks.
-    [[nodiscard]] bool hand_over(net::monotonic_time now);
-
-    /// Drops all objects and batches. Preconditions: there are no links, and this incarnation has written nothing.
+    /// Drops all objects and batches. Preconditions: the node is stale, there are no links, and this
+    /// incarnation has written nothing.
     void drop_state();
 
     // --- Recovery of a node's former state, before its first link.
 
-    /// Records that the objects in the store contain all changes of these batches.
-    void restore_vector(const batch_vector& has);
+    /// Records that the objects in the store contain all changes of these batches. Throws errc::stale like
+    /// retired_origins::prepare_restore().
+    void restore_vector(net::monotonic_time now, const batch_vector& has);
 
     /// Joins a batch or an atomic batch that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
@@ -175,18 +155,10 @@ public:
     void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames, bool is_stamp_refused,
                        std::function<bool(std::uint64_t)> was_unchecked);
 
-    /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
-    void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
-                           const batch_vector& has);
-
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
     /// object_store::changes() and joined() had before the first batch was restored. If a peer has the batches in
     /// `has`, a state transfer to it then contains only the objects that changed later.
     void end_restore(std::uint64_t changes, const batch_vector& has);
-
-    /// Returns a version vector that covers all changes in the store. It exceeds joined() if some of the changes
-    /// arrived without their batches.
-    [[nodiscard]] batch_vector covered() const;
 
     /// Makes state transfers leave out corrupt objects.
     void set_corruption_check(corruption_check check) { context_.corruption = std::move(check); }
@@ -207,6 +179,13 @@ public:
     /// The batches that this node has joined, its own included.
     [[nodiscard]] const batch_vector& joined() const noexcept { return joined_.vector.entries(); }
 
+    /// See rejoiner for these two.
+    [[nodiscard]] batch_vector covered() const { return rejoin_.covered(); }
+
+    [[nodiscard]] bool is_covered() const noexcept { return rejoin_.is_covered(); }
+
+    [[nodiscard]] const member_list& members() const noexcept { return context_.members; }
+
     [[nodiscard]] ack_exchange& acks() noexcept { return acks_; }
 
     [[nodiscard]] const ack_exchange& acks() const noexcept { return acks_; }
@@ -224,7 +203,7 @@ public:
 
     [[nodiscard]] const incoming_transfer& incoming() const noexcept { return incoming_; }
 
-    [[nodiscard]] bool is_receiving_transfer() const noexcept { return incoming_.is_active(); }
+    [[nodiscard]] bool is_receiving_transfer() const noexcept override { return incoming_.is_active(); }
 
     /// True while this node sends or receives a state transfer.
     [[nodiscard]] bool is_transferring() const noexcept;
@@ -233,32 +212,29 @@ public:
     /// their changes were not applied.
     [[nodiscard]] bool has_skipped_changes() const;
 
-    /// True if the joined batches and the pending changes contain all changes of this node's objects.
-    [[nodiscard]] bool is_covered() const noexcept {
-        return !incoming_.is_active() && uncovered_.is_empty() && !removals_.is_due();
-    }
-
 private:
-    /// Adds the store's change count and joined() to the change_history, at most once a second. Returns the time at
-    /// which to call it again.
-    net::monotonic_time note_changes(net::monotonic_time now);
-    void trim_log(net::monotonic_time now);
-    void publish_uncovered(net::monotonic_time now);
-    /// Wakes the links that have new batches to send.
-    void offer_batches();
-    template <class Visit>
-    void for_each_subscriber(const crdt::replica_id& origin, Visit visit);
+    // --- The steps of tick(), in their order.
+
+    void close_batch_if_due(net::monotonic_time now);
+    /// Puts the links on the agenda whose timers have expired, or that have new batches to send.
+    void wake_links(net::monotonic_time now);
     void serve_links(net::monotonic_time now);
-    /// Does a step of the background work for large values.
-    void serve_large_values(net::monotonic_time now);
-    void apply_members();
+    /// Sends the batches or the transfer that the peer lacks, and then its ack.
     void serve(net::monotonic_time now, link_state& link);
     /// Returns true if the link must be served again at once.
     [[nodiscard]] bool serve_transfer(net::monotonic_time now, link_state& link);
+    /// Adds the store's change count and joined() to the change_history, at most once a second.
+    void note_changes(net::monotonic_time now);
+    void trim_log(net::monotonic_time now);
+    /// Does a step of the background work for large values.
+    void serve_large_values(net::monotonic_time now);
+
+    [[nodiscard]] bool has_backlog() const override { return own_in_flight() == in_flight::backlog; }
+
+    [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
     [[nodiscard]] in_flight own_in_flight() const;
-    /// True if there are no links, or if a linked peer lacks some of these batches. Peers that need a state transfer do
-    /// not count.
-    [[nodiscard]] bool is_under_way(const batch_vector& batches) const;
+    template <class Visit>
+    void for_each_subscriber(const crdt::replica_id& origin, Visit visit);
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_ack(net::monotonic_time now, link_state& link, codec::ack message);
     void receive_ack_request(net::monotonic_time now, link_state& from);
@@ -268,24 +244,20 @@ private:
 
     object_store& objects_;
     delta_options options_;
-    std::uint64_t members_revision_ = 0;
     joined_batches joined_;
     protocol_output out_;
     delta_counters counters_;
     ack_exchange acks_;
-    watermarks marks_;
     delta_context context_;
-    batch_builder own_;
-    uncovered_objects uncovered_;
-    repeated_removals removals_;
-    incoming_transfer incoming_;
-    transfer_progress interrupted_;
+    batch_builder own_{context_};
     source_selector sources_{context_};
-    retired_origins retired_{context_, own_, uncovered_, sources_};
+    rejoiner rejoin_{context_, own_, sources_, *this};
+    incoming_transfer incoming_{context_, rejoin_};
+    transfer_progress interrupted_;
     std::map<link_id, link_state> links_;
     /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.
     std::vector<peer_link*> watched_;
-    /// The revision of the joined vector at the last offer_batches().
+    /// The revision of the joined vector at the last wake_links().
     std::uint64_t offered_ = 0;
     /// The number of links whose lag is above the limit.
     std::size_t lagging_ = 0;
