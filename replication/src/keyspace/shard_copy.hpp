@@ -79,8 +79,8 @@ public:
     /// Joins an entry into the record of counted copies (quorum_rules.hpp). Precondition: the node has a row.
     void set_standing(node_id node, const codec::member_standing& entry);
 
-    /// True if this copy has skipped data of an unknown type, or data that exceeds the node's limits. Data that no
-    /// member can read does not count: it came from a faulty node, or from one that was removed.
+    /// True if this copy has skipped data of an unknown type. Data that no member can read does not count: it came from
+    /// a faulty node, or from one that was removed.
     [[nodiscard]] bool is_incomplete() const noexcept;
 
     /// True if a peer had everything when its channel closed, and nothing has changed since.

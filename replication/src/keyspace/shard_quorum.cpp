@@ -76,7 +76,8 @@ bool shard_quorum::is_recorded() {
 }
 
 bool shard_quorum::may_open(bool is_late) {
-    // Loading asks all channels after this has become true, and again whenever they change.
+    // Loading asks all channels after this has become true, and again whenever they change. Unlike the ordinary shard,
+    // it skips no slow peer (placed_shards.cpp), so the copy gets the data of each node that counts here.
     return is_enough([this](node_id node) { return is_open(node) ? answer::open : answer::closed; }, is_late);
 }
 

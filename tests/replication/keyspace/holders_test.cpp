@@ -1,4 +1,6 @@
 // A shard whose holders cannot be reached answers with errors. The scenario `shards` tries the same under random faults.
+#include <phoenix/net/turn_budget.hpp>
+
 #include "../node/removal_lab.hpp"
 #include "../telemetry/scrape.hpp"
 #include "keyspace/quorum_rules.hpp"
@@ -27,6 +29,15 @@ struct held_answers {
 net::task<> write_held_key(placed_counters* through, std::string key, int* written) {
     const consistency_level level = consistency_level::majority.durable();
     const auto done = co_await through->space.update(through->increment, key, 1, level, 2s);
+    *written += done ? 1 : 0;
+}
+
+net::task<> write_after_turns(placed_counters* through, int turns, int* written) {
+    for (; turns > 0; --turns) {
+        co_await net::next_turn();
+    }
+    const auto done =
+        co_await through->space.update(through->increment, "key", 1, consistency_level::all, 1min);
     *written += done ? 1 : 0;
 }
 
@@ -198,6 +209,22 @@ BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) 
     holders_lab here(1, 3, false);
     BOOST_TEST(here.write_all() == 0);
     BOOST_TEST(here.read_all(1, consistency_level::majority).found == held_keys);
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_waits_for_its_copy_to_confirm_is_answered_as_soon_as_it_does) {
+    // A copy serves a few turns before it confirms. Without a disk or a peer, no later event causes a tick.
+    for (int turns = 0; turns < 4; ++turns) {
+        BOOST_TEST_INFO_SCOPE("turns " << turns);
+        lab here;
+        here.factor = 1;
+        test_node& only = here.add_host(no_service);
+        here.restart(only);
+        here.await([&] { return only.is_running() && here.placed(1)->space.status().unavailable == 0; });
+        int written = 0;
+        only.machine().here().spawn(write_after_turns(here.placed(1), turns, &written));
+        here.world.run_for(100ms);
+        BOOST_TEST(written == 1);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_with_a_current_record) {
