@@ -156,12 +156,15 @@ private:
     }
 
     void start_proxies(net::scope& children) {
+        const auto blame = [this](const std::string& wrong) {
+            cluster_.blame(wrong);
+        };
         for (node_id id = 1; id <= nodes; ++id) {
             const net::endpoint inner = inner_address_of(id);
             children.spawn(run_buggy_proxy(
-                id == buggy_ ? proxy_route{7000, inner, false, secret}
+                id == buggy_ ? proxy_route{7000, inner, false, secret, blame}
                              : proxy_route{inner.port(), net::endpoint::parse(test_cluster::address_of(id)),
-                                           true, secret},
+                                           true, secret, blame},
                 &bugs_));
         }
     }

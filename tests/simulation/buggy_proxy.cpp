@@ -51,7 +51,13 @@ private:
             if (arrived.empty()) {
                 co_return;
             }
-            const std::vector<std::byte> out = convert(reader, arrived, is_buggy);
+            std::vector<std::byte> out;
+            try {
+                out = convert(reader, arrived, is_buggy);
+            } catch (const std::exception& e) {
+                route_.blame(std::string("the proxy of the buggy member has failed: ") + e.what());
+                throw;
+            }
             co_await to->write(out);
         }
     }

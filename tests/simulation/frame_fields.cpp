@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 #include <sstream>
+#include <stdexcept>
 #include <utility>
 
 namespace phoenix::simulation {
@@ -33,7 +34,11 @@ using declarations = std::map<std::string, std::vector<declared_field>>;
     return name;
 }
 
-void read_schema(std::ifstream file, declarations& all) {
+void read_schema(const std::filesystem::path& path, declarations& all) {
+    std::ifstream file(path);
+    if (!file) {
+        throw std::runtime_error("cannot read " + path.string());
+    }
     std::string current;
     for (std::string line; std::getline(file, line);) {
         std::string first;
@@ -58,7 +63,7 @@ void read_schema(std::ifstream file, declarations& all) {
         declarations found;
         for (const auto& each : std::filesystem::directory_iterator(PHOENIX_SCHEMA_DIRECTORY)) {
             if (each.path().extension() == ".fbs" && each.path().stem() != "compressed") {
-                read_schema(std::ifstream(each.path()), found);
+                read_schema(each.path(), found);
             }
         }
         found["packed_batch"] = found.at("batch");
