@@ -23,10 +23,8 @@ constexpr std::size_t request_index_bytes = 8;
 
 } // namespace
 
-void causal_history::blame(node_id node, const std::string& what) {
-    if (violation.empty()) {
-        violation = "node " + std::to_string(node) + " " + what;
-    }
+void causal_history::blame(node_id node, const std::string& what) const {
+    report("node " + std::to_string(node) + " " + what);
 }
 
 std::vector<std::byte> causal_witness::record(const causal_request& request) {

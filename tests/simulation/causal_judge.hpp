@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <string>
@@ -33,14 +34,14 @@ struct causal_history {
         crdt::version_vector past;
     };
 
-    /// Keeps only the first violation.
-    void blame(node_id node, const std::string& what);
+    void blame(node_id node, const std::string& what) const;
 
+    /// Gets each violation.
+    std::function<void(const std::string&)> report;
     /// False if nodes can start without their peers, in which case stability may be announced too early.
     bool is_stability_exact = false;
-    std::vector<causal_request> requests;
-    std::map<crdt::dot, entry> operations;
-    std::string violation;
+    std::vector<causal_request> requests = {};
+    std::map<crdt::dot, entry> operations = {};
 };
 
 /// The handler of one process: checks each call against the history, and passes it on to a set and a counter.

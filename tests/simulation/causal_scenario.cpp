@@ -14,7 +14,6 @@
 #include "scenarios.hpp"
 
 #include <chrono>
-#include <deque>
 #include <string>
 #include <system_error>
 
@@ -62,9 +61,9 @@ public:
           has_disks_(random_.below(2) == 0),
           frame_bytes_(random_.below(2) == 0 ? 8192 : codec::limits{}.frame_bytes_max),
           delivery_(draw_delivery(random_)),
-          world_(options.make_world(draw_causal_plan(options.seed, size_))) {
+          cluster_(options.seed, options.adjusted(draw_causal_plan(options.seed, size_)), options.journal) {
         history_.is_stability_exact = is_configured_;
-        while (machines_.size() < (is_configured_ ? size_ : size_ - 1)) {
+        while (cluster_.size() < (is_configured_ ? size_ : size_ - 1)) {
             add_machine();
         }
     }
@@ -72,8 +71,8 @@ public:
     [[nodiscard]] net::sim::outcome run() {
         publish_under_faults();
         world_.calm();
-        std::string wrong = history_.violation.empty() ? recover() : history_.violation;
-        net::sim::outcome found = net::sim::conclude(world_, std::move(wrong));
+        recover();
+        net::sim::outcome found = cluster_.conclude();
         found.about = std::to_string(size_) + (is_configured_ ? " configured" : " changing") +
                       " members in a " + (is_full_mesh_ ? "full" : "partial") + " mesh" +
                       (has_disks_ ? ", with disks" : "");
@@ -84,8 +83,8 @@ public:
 private:
     /// Each node dials an earlier one, so the others stay connected when the last node leaves.
     void add_machine() {
-        causal_machine& made = machines_.emplace_back();
-        made.options = scenario_options("causal", node_id(machines_.size()));
+        causal_machine& made = cluster_.add();
+        made.options = scenario_options("causal", node_id(cluster_.size()));
         made.options.tuning.causal = delivery_;
         made.options.tuning.gc.interval = 250ms;
         made.options.directory = has_disks_ ? "/data" : "";
@@ -98,7 +97,7 @@ private:
                 made.options.peers.push_back(test_cluster::address_of(other));
                 if (is_configured_) {
                     // A node that names no peers does not wait for any when it loads.
-                    machines_[other - 1].options.peers.push_back(test_cluster::address_of(made.options.id));
+                    cluster_[other].options.peers.push_back(test_cluster::address_of(made.options.id));
                 }
             }
             if (is_configured_) {
@@ -108,7 +107,6 @@ private:
         made.serve = [this, &made](replication::node&) {
             return serve(made);
         };
-        world_.add_node(made.program());
     }
 
     [[nodiscard]] net::task<> serve(causal_machine& own) {
@@ -117,22 +115,20 @@ private:
         co_await net::when_any(own->run(), own.forgets.run(&own.machine(), own.get()));
     }
 
-    [[nodiscard]] causal_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
-
     void publish_under_faults() {
         const std::uint64_t pause_max_us = random_.between(5'000, 60'000);
         const net::nanoseconds joins_at = std::chrono::milliseconds(random_.below(causal_faulty / 1ms));
         const bool has_orderly_stops = random_.below(4) == 0;
-        while (world_.elapsed() < causal_faulty && history_.violation.empty()) {
+        while (world_.elapsed() < causal_faulty && !cluster_.has_failed()) {
             world_.run_for(std::chrono::microseconds(random_.between(1, pause_max_us)));
-            publish(any_machine());
-            if (machines_.size() < size_ && world_.elapsed() >= joins_at) {
+            publish(cluster_.any(random_));
+            if (cluster_.size() < size_ && world_.elapsed() >= joins_at) {
                 add_machine();
             }
             if (has_orderly_stops && random_.below(50) == 0) {
-                world_.stop(any_machine().machine());
+                world_.stop(cluster_.any(random_).machine());
             } else if (has_orderly_stops) {
-                world_.start(any_machine().machine());
+                world_.start(cluster_.any(random_).machine());
             }
         }
     }
@@ -146,7 +142,8 @@ private:
                                static_cast<std::int64_t>(random_.below(12)),
                                {}};
         // A client that has just visited another node.
-        if (const causal_machine& visited = any_machine(); visited.is_running() && random_.below(4) == 0) {
+        if (const causal_machine& visited = cluster_.any(random_);
+            visited.is_running() && random_.below(4) == 0) {
             request.after = visited.witness->seen();
         }
         causal_witness& witness = *on.witness;
@@ -167,52 +164,48 @@ private:
         }
     }
 
-    /// Checks that the nodes converge, and that each of them can still publish. Returns an error, or an empty string.
-    [[nodiscard]] std::string recover() {
+    /// Checks that the nodes converge, and that each of them can still publish.
+    void recover() {
         if (!is_configured_ && random_.below(2) == 0) {
-            leaver_ = &machines_.back();
+            leaver_ = &cluster_.nodes().back();
             world_.kill(leaver_->machine());
         }
-        std::string wrong = converge();
-        for (const causal_machine& each : machines_) {
-            if (wrong.empty() && &each != leaver_ && !publish(each) && delivery_.queue_bytes_max > 10'000) {
-                wrong = "node " + std::to_string(each.options.id) +
-                        " refuses operations after all faults have ended";
+        converge();
+        for (const causal_machine& each : cluster_) {
+            if (!cluster_.has_failed() && &each != leaver_ && !publish(each) &&
+                delivery_.queue_bytes_max > 10'000) {
+                history_.blame(each.options.id, "refuses operations after all faults have ended");
             }
         }
-        wrong = wrong.empty() ? converge() : wrong;
-        wrong = wrong.empty() && has_disks_ ? restart_all() : wrong;
-        for (const causal_machine& each : machines_) {
-            if (wrong.empty() && each.is_running() && !each.witness->judge_values().empty()) {
-                wrong = "node " + std::to_string(each.options.id) + " " + each.witness->judge_values();
+        converge();
+        if (has_disks_ && !cluster_.has_failed()) {
+            restart_all();
+        }
+        for (const causal_machine& each : cluster_) {
+            if (each.is_running() && !each.witness->judge_values().empty()) {
+                history_.blame(each.options.id, each.witness->judge_values());
             }
         }
-        return wrong;
     }
 
     /// Precondition: all operations are stable, and therefore on all disks.
-    [[nodiscard]] std::string restart_all() {
-        const crdt::version_vector before = machines_.front().witness->seen();
-        for (const causal_machine& each : machines_) {
-            world_.lose_power(each.machine());
+    void restart_all() {
+        const crdt::version_vector before = cluster_[1].witness->seen();
+        cluster_.black_out();
+        converge();
+        if (!before.leq(cluster_[1].witness->seen())) {
+            cluster_.blame("a restart of all nodes has lost stable operations");
         }
-        const std::string wrong = converge();
-        return !wrong.empty() || before.leq(machines_.front().witness->seen())
-                   ? wrong
-                   : "a restart of all nodes has lost stable operations";
     }
 
-    [[nodiscard]] std::string converge() {
-        const net::nanoseconds deadline = world_.elapsed() + causal_healing_max;
-        std::string wrong;
-        do {
-            for (causal_machine& each : machines_) {
+    void converge() {
+        cluster_.blame(cluster_.repeat(causal_healing_max, [this] {
+            for (causal_machine& each : cluster_) {
                 maintain(each);
             }
             world_.run_for(100ms);
-            wrong = find_unfinished();
-        } while (!wrong.empty() && history_.violation.empty() && world_.elapsed() < deadline);
-        return history_.violation.empty() ? wrong : history_.violation;
+            return find_unfinished();
+        }));
     }
 
     /// Does an operator's work.
@@ -220,16 +213,14 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.is_running() && each->admin().is_fenced()) {
-            world_.kill(each.machine()); // it started with a clock that was behind
-        } else if (each.is_running() && leaver_ != nullptr) {
+        cluster_.revive(each);
+        if (each.is_running() && leaver_ != nullptr) {
             each.forgets.request(leaver_->options.id);
         }
-        world_.start(each.machine());
     }
 
     [[nodiscard]] std::string find_unfinished() const {
-        for (const causal_machine& each : machines_) {
+        for (const causal_machine& each : cluster_) {
             if (&each == leaver_) {
                 continue;
             }
@@ -239,7 +230,7 @@ private:
             }
             const causal_witness& witness = *each.witness;
             const causal::causal_status status = each.service->status();
-            if (witness.seen() != machines_.front().witness->seen()) {
+            if (witness.seen() != cluster_[1].witness->seen()) {
                 return node + " and node 1 have delivered different operations";
             }
             if (witness.unsettled != 0 || status.queue.operations > 0) {
@@ -267,10 +258,12 @@ private:
     const bool has_disks_;
     const std::uint32_t frame_bytes_;
     causal::causal_options delivery_;
-    causal_history history_;
-    std::deque<causal_machine> machines_;
+    causal_history history_{[this](const std::string& wrong) {
+        cluster_.blame(wrong);
+    }};
     const causal_machine* leaver_ = nullptr;
-    net::sim::world world_;
+    scenario_cluster<causal_machine> cluster_;
+    net::sim::world& world_ = cluster_.world;
 };
 
 } // namespace

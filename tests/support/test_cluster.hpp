@@ -83,9 +83,6 @@ public:
     /// Sets `on_start`, so that it adds a service. The service must outlive the node.
     void start_with(service& added);
 
-    /// Returns the program of a machine that runs this node. The node must outlive the world.
-    [[nodiscard]] net::sim::program program();
-
     // --- The log of all processes, from the level `info` on.
 
     std::vector<std::string> said = {};
@@ -139,6 +136,11 @@ protected:
     [[nodiscard]] virtual net::task<> run(net::sim::node& machine);
 
 private:
+    template <class Node>
+    friend class cluster_of;
+
+    /// Returns the program of a machine that runs this node. The node must outlive the world.
+    [[nodiscard]] net::sim::program program();
     [[nodiscard]] net::task<> run_node(net::loop& here);
 
     net::sim::node* machine_ = nullptr;
