@@ -307,6 +307,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->upgrades_.run());
     co_await self->stop_requested_.wait();
     self->shard_.begin_stop();
+    if (self->while_stopping_) {
+        children.spawn(self->while_stopping_());
+    }
     const net::monotonic_time handover_due =
         net::later(self->loop_.now(), self->shard_defaults_.shard.life.handover_max);
     if (self->parts_.rooms != nullptr) {
@@ -1103,7 +1106,8 @@ node_options with_memory_shares(node_options options) {
         lower(options.tuning.delta.transfer_window_bytes, 64);
         lower(options.clients.client_bytes_max, 16);
         lower(options.pubsub.backlog_bytes_max, 16);
-        // Presence entries count as objects.
+        // The causal log and presence entries count as objects.
+        lower(options.tuning.causal.log_bytes_max, 8);
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);
         // Unpacked objects take an eighth.

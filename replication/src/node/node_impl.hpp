@@ -69,6 +69,9 @@ public:
     /// Registers the types of a service's own objects. Throws errc::invalid_options if the node runs.
     void add_types(const node_options& options, const std::function<void(type_registry&)>& add_to);
 
+    /// Sets a task that runs from the moment when the services are cancelled until the links close.
+    void run_while_stopping(std::function<net::task<>()> start) { while_stopping_ = std::move(start); }
+
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
     [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
@@ -319,6 +322,7 @@ private:
     std::vector<telemetry::registration> collectors_;
     net::event_timer next_tick_{loop_, work_};
     net::event stop_requested_;
+    std::function<net::task<>()> while_stopping_;
     /// The scope of serve(); valid during each tick.
     net::scope* tasks_ = nullptr;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.

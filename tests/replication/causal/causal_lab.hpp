@@ -63,9 +63,18 @@ public:
     bool can_merge = true;
 
 private:
+    /// Returns false if the word is known already.
+    [[nodiscard]] bool learn(const std::string& word) {
+        const bool is_new = std::ranges::find(words_, word) == words_.end();
+        if (is_new) {
+            words_.push_back(word);
+        }
+        return is_new;
+    }
+
     void deliver(const causal::operation& delivered) override {
         const std::string word(key_text(delivered.payload));
-        words_.push_back(word);
+        static_cast<void>(learn(word));
         heard += word + " ";
         last_past = delivered.past;
         if (on_word) {
@@ -87,8 +96,7 @@ private:
             throw std::runtime_error("no room");
         }
         for (const std::string& word : crdt::decode<std::vector<std::string>>(state)) {
-            if (std::ranges::find(words_, word) == words_.end()) {
-                words_.push_back(word);
+            if (learn(word)) {
                 heard += "[" + word + "] ";
             }
         }

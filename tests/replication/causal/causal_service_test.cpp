@@ -10,6 +10,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <functional>
 #include <stdexcept>
 #include <string>
 
@@ -27,10 +28,15 @@ constexpr causal::causal_options small_log{.log_bytes_max = 4000};
 
 /// Three members that dial each other, and have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& delivery = {}, const std::string& directory = "") {
+    explicit trio(const causal::causal_options& delivery = {}, const std::string& directory = "")
+        : trio([&](node_options& settings) {
+              settings.tuning.causal = delivery;
+              settings.directory = directory;
+          }) {}
+
+    explicit trio(const std::function<void(node_options&)>& adjust) {
         for (test_node& each : nodes()) {
-            each.options.tuning.causal = delivery;
-            each.options.directory = directory;
+            adjust(each.options);
         }
         settle();
     }
@@ -60,6 +66,13 @@ void count_aloud(const speaker& who, int count) {
 
 [[nodiscard]] const causal_log& log_of(const speaker& who) {
     return detail::node_access::objects(*who.host).read<causal_log>("log");
+}
+
+/// Gives a node an operation without its batch, as a transfer does whose source then dies.
+void slip_in(const speaker& who, const std::string& word) {
+    object_store& objects = detail::node_access::objects(*who.host);
+    const std::vector<std::byte> delta = crdt::encode(causal_log({{9, 9}, 1}, {{}, word}));
+    objects.join(objects.types().at<causal_log>().id(), "log", delta);
 }
 
 /// Returns what a node has heard at the very moment when it reaches a token.
@@ -93,6 +106,22 @@ BOOST_AUTO_TEST_CASE(the_log_obeys_the_laws_of_crdts) {
         }};
     const auto report = crdt::laws::check_all(subject);
     BOOST_TEST(report.all_hold(), crdt::laws::to_string(report));
+}
+
+BOOST_AUTO_TEST_CASE(a_checkpoint_with_predecessors_that_it_does_not_cover_is_refused) {
+    crdt::version_vector earlier;
+    earlier.advance({1, 1}, 5);
+    crdt::version_vector later;
+    later.advance({1, 2}, 1);
+    crdt::version_vector both = earlier;
+    both.merge(later);
+    const auto read_covering = [&](const crdt::version_vector& covered) {
+        const causal_log log(causal::detail::checkpoint{covered, {{{1, 2}, earlier}}, ""});
+        return crdt::decode<causal_log>(crdt::encode(log));
+    };
+    BOOST_CHECK_NO_THROW(read_covering(both));
+    BOOST_CHECK_THROW(read_covering(earlier), crdt::decode_error);
+    BOOST_CHECK_THROW(read_covering(later), crdt::decode_error);
 }
 
 // --- Order.
@@ -204,12 +233,68 @@ BOOST_AUTO_TEST_CASE(a_full_queue_refuses_only_operations_that_would_wait) {
     BOOST_TEST(!refusal_of(here.bob, "hello"));
 }
 
-BOOST_FIXTURE_TEST_CASE(an_operation_may_have_a_mebibyte, trio) {
-    const std::string large(1024UL * 1024, 'x');
-    BOOST_TEST((refusal_of(ann, large + "x") == errc::limit_exceeded));
-    ann.say(large);
-    settle();
-    BOOST_TEST((cat.heard == large + " "));
+BOOST_AUTO_TEST_CASE(an_operation_and_a_state_may_be_as_large_as_any_value) {
+    constexpr std::size_t limit = 1100UL * 1024;
+    trio here([](node_options& settings) { settings.tuning.delta.frames.object_bytes_max = limit; });
+    const std::string large(limit - 100, 'x');
+    BOOST_TEST((refusal_of(here.bob, std::string(limit + 1, 'x')) == errc::limit_exceeded));
+    here.bob.say(large);
+    here.await([&] { return here.ann.counted().states_saved == 1; }, 5s);
+    BOOST_TEST((here.cat.heard == large + " "));
+
+    // The next state is too large, so the log keeps the operations.
+    here.bob.say(std::string(limit, 'y'));
+    here.await([&] { return !here.ann.service->status().failure.empty(); });
+    BOOST_TEST(here.ann.service->status().failure.find("object_bytes_max") != std::string::npos);
+    BOOST_TEST(log_of(here.ann).entries().size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(the_log_does_not_fill_the_memory_while_the_first_member_is_absent) {
+    trio here([](node_options& settings) { settings.memory_max = 16UL * 1024 * 1024; });
+    here.world.kill(here.machine(1));
+    here.world.kill(here.machine(3));
+    const std::string word(128UL * 1024, 'x');
+    for (int said = 0; said < 24; ++said) {
+        here.bob.say(word);
+        here.world.run_for(10ms);
+    }
+    BOOST_TEST(here.bob.service->status().log.bytes <= 2UL * 1024 * 1024);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_whose_memory_is_full_publishes_nothing_but_delivers, trio) {
+    ann.say("tea?");
+    BOOST_TEST((bob.say("yes", ann.service->delivered()) == errc::queued));
+    detail::node_access::objects(*bob.host).set_exceeded_share(1);
+    BOOST_TEST((refusal_of(bob, "hello") == errc::memory_full));
+    await([&] { return !bob.lost.empty(); });
+    BOOST_TEST((bob.lost["yes"] == errc::memory_full));
+    BOOST_TEST(bob.heard == "tea? ");
+}
+
+BOOST_AUTO_TEST_CASE(a_checkpoint_does_not_split_an_atomic_batch) {
+    trio here(small_log);
+    auto names = here.ann.host->open<crdt::or_set<std::string>>("log");
+    here.ann.host->batch([&] {
+        names.update([](auto set) { set.add("tea"); });
+        count_aloud(here.ann, 20);
+        BOOST_TEST(here.ann.host->status().pending_objects == 2U);
+    });
+    here.world.run_for(1s);
+    BOOST_TEST(here.bob.heard == here.ann.heard);
+    BOOST_TEST(here.bob.host->open<crdt::or_set<std::string>>("log")->contains("tea"));
+    BOOST_TEST(here.bob.service->status().log.bytes < small_log.log_bytes_max);
+}
+
+BOOST_AUTO_TEST_CASE(an_idle_node_tries_again_to_save_a_checkpoint) {
+    trio here(small_log);
+    here.ann.can_save = false;
+    here.ann.say("tea?");
+    here.world.run_for(5s);
+    BOOST_TEST(here.ann.service->status().failure.ends_with("no ink"));
+    here.ann.can_save = true;
+    here.world.run_for(6s);
+    BOOST_TEST(here.ann.service->status().failure == "");
+    BOOST_TEST(log_of(here.bob).entries().empty());
 }
 
 BOOST_AUTO_TEST_CASE(one_node_truncates_the_log_and_those_that_keep_up_merge_no_state) {
@@ -238,8 +323,8 @@ BOOST_AUTO_TEST_CASE(nodes_that_missed_truncated_operations_merge_the_state_and_
     for (int number = 0; number < 20; ++number) {
         here.cat.say("c" + std::to_string(number));
     }
-    BOOST_TEST(here.cat.counted().states_saved > 0U);
     here.world.run_for(10s);
+    BOOST_TEST(here.cat.counted().states_saved > 0U);
     here.heal();
     here.await([&] { return here.bob.service->delivered() == here.cat.service->delivered(); });
     BOOST_TEST(here.cat.heard.starts_with("alone c0 "));
@@ -281,6 +366,27 @@ BOOST_FIXTURE_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotte
     BOOST_TEST(forget(bob.host, 3).is_ok());
     await([&] { return ann.is_all_stable(); });
     BOOST_TEST(ann.service->status().stability_blocker == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(an_excluded_member_holds_up_stability_and_none_of_its_operations_is_late) {
+    trio here([](node_options& settings) { settings.gc.pinned_bytes_max = 1; });
+    auto names = here.ann.host->open<crdt::or_set<std::string>>("names");
+    names.update([](auto set) { set.add("tea"); });
+    here.settle();
+    here.partition({3});
+    names.remove();
+    here.await_in_steps(1s, [&] { return !here.ann.host->status().gc.excluded.empty(); });
+    here.ann.say("tea");
+    here.cat.say("coffee");
+    here.world.run_for(10s);
+    BOOST_TEST(here.ann.service->stable().empty());
+    BOOST_TEST(here.ann.service->status().stability_blocker == 3U);
+
+    here.heal();
+    here.await([&] { return here.ann.is_all_stable() && here.cat.is_all_stable(); });
+    BOOST_TEST(here.ann.heard == "tea coffee ");
+    BOOST_TEST(here.cat.heard == "coffee tea ");
+    BOOST_TEST(here.ann.counted().late + here.cat.counted().late == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(an_operation_is_not_stable_while_a_concurrent_one_is_missing, trio) {
@@ -372,6 +478,16 @@ BOOST_FIXTURE_TEST_CASE(a_stopping_node_hands_over_its_operations_and_drops_its_
     BOOST_TEST((bob.heard == "bye " || cat.heard == "bye "));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_node_delivers_until_it_has_stopped, trio) {
+    // The node waits for a peer to confirm this.
+    partition({3});
+    cat.say("bye");
+    world.after(50ms, [&] { cat.host.post([&] { slip_in(cat, "wait"); }); });
+    world.stop(machine(3));
+    await([&] { return !cat.host.is_running(); });
+    BOOST_TEST(cat.heard == "bye wait ");
+}
+
 BOOST_FIXTURE_TEST_CASE(a_node_that_reloads_delivers_nothing_twice, trio) {
     auto names = ann.host->open<crdt::or_set<std::string>>("names");
     names.update([](auto set) { set.add("tea"); });
@@ -395,15 +511,26 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_reloads_delivers_nothing_twice, trio) {
 }
 
 BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_reaches_the_others_as_a_state, trio) {
-    // The operation arrives without its batch, as in a transfer from a node that then dies. A reload drops it.
-    object_store& objects = detail::node_access::objects(*cat.host);
-    const std::vector<std::byte> delta = crdt::encode(causal_log({{9, 9}, 1}, {{}, "rare"}));
-    objects.join(objects.types().at<causal_log>().id(), "log", delta);
+    slip_in(cat, "rare");
     await([&] { return !cat.heard.empty(); });
-    objects.drop_all();
+    // As in a reload.
+    detail::node_access::objects(*cat.host).drop_all();
     cat.say("next");
     world.run_for(1s);
     BOOST_TEST(ann.heard == "[rare] next ");
+}
+
+BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_is_not_stable, trio) {
+    slip_in(cat, "rare");
+    await([&] { return !cat.heard.empty(); });
+    cat.can_save = false;
+    detail::node_access::objects(*cat.host).drop_all();
+    world.run_for(5s);
+    BOOST_TEST(cat.service->stable().empty());
+
+    cat.can_save = true;
+    await([&] { return cat.is_all_stable(); });
+    BOOST_TEST(ann.heard == "[rare] ");
 }
 
 BOOST_AUTO_TEST_CASE(operations_do_not_grow_with_restarts_and_keep_their_whole_past) {
@@ -434,7 +561,26 @@ BOOST_FIXTURE_TEST_CASE(a_member_without_causal_delivery_makes_publishing_fail, 
     BOOST_CHECK_THROW(at(2)->open_causal(std::shared_ptr<causal::handler>()), std::system_error);
 }
 
-// --- Tokens, levels, disks and backups.
+BOOST_FIXTURE_TEST_CASE(a_newcomer_without_causal_delivery_is_refused, trio) {
+    const test_node& newcomer = add();
+    world.run_for(5s);
+    BOOST_TEST(newcomer.links() == 0U);
+    BOOST_TEST(!refusal_of(ann, "tea?"));
+    await([&] { return ann.is_all_stable(); });
+}
+
+// --- Tokens, levels, repair, disks and backups.
+
+BOOST_FIXTURE_TEST_CASE(repair_finds_an_operation_that_no_batch_has, trio) {
+    ann.say("tea");
+    settle();
+    slip_in(cat, "rare");
+    world.run_for(1s);
+    BOOST_TEST(ann.heard == "tea ");
+    ann.host->admin().repair_now();
+    world.run_for(5s);
+    BOOST_TEST(ann.heard == "tea rare ");
+}
 
 BOOST_FIXTURE_TEST_CASE(tokens_and_levels_cover_operations, trio) {
     ann.say("tea?");
@@ -476,6 +622,17 @@ BOOST_FIXTURE_TEST_CASE(a_backup_brings_operations_to_an_empty_cluster, causal_l
     BOOST_TEST(ann.heard == "");
     await(1, restore_backup(*ann.host, "/backup"));
     BOOST_TEST(ann.heard == "1 2 ");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_restore_leaves_an_existing_log_alone, trio) {
+    ann.say("tea");
+    await(1, write_backup(*ann.host, "/backup"));
+    bob.say("coffee");
+    settle();
+    BOOST_TEST(await(1, restore_backup(*ann.host, "/backup")).present == 1U);
+    BOOST_TEST(await(1, restore_backup(*ann.host, "/backup", {.overwrite = true})).skipped.size() == 1U);
+    settle();
+    BOOST_TEST(cat.heard == "tea coffee ");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

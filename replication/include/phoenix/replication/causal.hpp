@@ -149,9 +149,9 @@ public:
     /// handler. Operations are delivered in the order of the calls, except that later ones can overtake an operation
     /// that waits for `after`.
     ///
-    /// Throws errc::overloaded if the queue or the log is full, and errc::limit_exceeded for more than 1 MiB. Throws
-    /// errc::compacted while this node cannot merge a checkpoint (causal_status::failure). Also throws the errors of an
-    /// ordinary write, and those of handler::prepare(). After an exception, nothing was published.
+    /// Throws errc::overloaded if the queue or the log is full. Throws errc::compacted while this node cannot merge a
+    /// checkpoint (causal_status::failure). Also throws the errors of an ordinary write, for which the payload is one
+    /// value, and those of handler::prepare(). After an exception, nothing was published.
     ///
     /// The result is `ok` if this node has delivered the operation; other nodes get it asynchronously. It is `unknown`
     /// with errc::queued if the operation will be passed to either handler::deliver() or handler::dropped() later.

@@ -11,12 +11,14 @@
 namespace phoenix::replication {
 
 causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>& handler) {
-    const node_options& options = services_->options();
+    const node_options options = detail::with_memory_shares(services_->options());
     options.tuning.causal.validate();
     impl_->add_types(options, [](type_registry& types) { types.add<causal::detail::causal_log>(); });
     const auto added = std::make_shared<causal::detail::causal_service_impl>(impl_->loop(), impl_->data(),
                                                                              handler, options.tuning);
     admin_.add_service(added);
+    // A stopping node still answers calls, and these may reach a token.
+    impl_->run_while_stopping([&service = *added] { return service.keep_delivering(); });
     return *added;
 }
 

@@ -52,6 +52,12 @@ checkpoint checkpoint::read(crdt::byte_reader& in) {
             in.fail("operation numbers below 2^46");
         }
     }
+    for (const auto& [origin, earlier] : made.predecessors) {
+        // Nodes would leave real dependencies out of their operations, or put false ones into each past.
+        if (made.covered.at(origin) == 0 || !earlier.leq(made.covered)) {
+            in.fail("predecessors and origins that the checkpoint covers");
+        }
+    }
     return made;
 }
 

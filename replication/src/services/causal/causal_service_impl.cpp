@@ -32,18 +32,8 @@ namespace detail {
 namespace {
 
 constexpr std::string_view log_key = "log";
-constexpr std::size_t payload_bytes_max = 1024UL * 1024;
 /// Time after which a checkpoint that could not be saved or merged is tried again.
 constexpr net::nanoseconds checkpoint_retry = std::chrono::seconds(10);
-/// Time after which queued operations check whether the node has loaded.
-constexpr net::nanoseconds loading_poll = std::chrono::milliseconds(10);
-
-void expect_size(const char* what, std::size_t bytes, std::uint64_t bytes_max) {
-    if (bytes > bytes_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("expected {} of at most {} bytes, found {}", what, bytes_max, bytes));
-    }
-}
 
 /// Sets a flag until the result is destroyed.
 [[nodiscard]] auto raise_flag(bool& flag) {
@@ -64,9 +54,8 @@ causal_service_impl::causal_service_impl(net::loop& owner, replication::detail::
 
 net::task<> causal_service_impl::run() {
     objects_.add_observer(*this);
-    const scope_exit unobserve([this] { objects_.remove_observer(*this); });
     try {
-        co_await net::when_all(keep_delivering(), keep_stabilizing());
+        co_await net::when_all(keep_delivering(), work_after_loading(), keep_stabilizing());
     } catch (const std::exception&) {
         is_stopping_ = true;
         const auto busy = raise_flag(is_busy_);
@@ -105,10 +94,25 @@ net::task<> causal_service_impl::keep_delivering() {
     }
 }
 
+net::task<> causal_service_impl::work_after_loading() {
+    const auto has_loaded = [this] {
+        return !shard_.is_loading();
+    };
+    for (;;) {
+        co_await awaits_loading_.wait();
+        co_await shard_.ticked().until(has_loaded);
+        awaits_loading_.reset();
+        work();
+    }
+}
+
 void causal_service_impl::work() {
     const auto busy = raise_flag(is_busy_);
     catch_up();
     advance_queue();
+    if (is_draft_due()) {
+        write_draft();
+    }
     schedule();
 }
 
@@ -121,7 +125,7 @@ void causal_service_impl::catch_up() {
     if (stable_ != delivered()) {
         has_unstable_.set();
     }
-    truncate();
+    draft_checkpoint();
 }
 
 void causal_service_impl::merge_checkpoints() {
@@ -157,7 +161,7 @@ void causal_service_impl::deliver(const operation& next) {
 // --- Publishing.
 
 result<> causal_service_impl::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
-    expect_size("an operation", payload.size(), payload_bytes_max);
+    objects_.value_limit().check(payload.size());
     expect_writable();
     if (!is_busy_ && !shard_.is_loading()) {
         const auto busy = raise_flag(is_busy_);
@@ -191,12 +195,12 @@ void causal_service_impl::append(std::vector<std::byte>& payload) {
     if (!merging_.reason.empty()) {
         throw_error(errc::compacted, "publishing an operation: " + merging_.reason);
     }
-    if (backlog_ >= backlog_max()) {
+    if (!saving_.reason.empty() && backlog_ >= backlog_max()) {
         throw_error(errc::overloaded, "publishing an operation: the log is full: " + saving_.reason);
     }
     const crdt::replica_id& self = objects_.self();
     handler_->prepare(self, payload);
-    expect_size("an operation", payload.size(), std::min(payload_bytes_max, objects_.value_limit().bytes_max / 4));
+    objects_.value_limit().check(payload.size());
     const crdt::dot id{self, delivered().at(self) + 1};
     write({id, {order_.dependencies_for(self), std::string(key_text(payload))}});
     ++counters_.published;
@@ -236,11 +240,16 @@ void causal_service_impl::advance_queue() {
 
 void causal_service_impl::schedule() {
     net::monotonic_time due = queue_.next_deadline();
-    if (queue_.has_ready(delivered())) {
+    if (shard_.is_loading()) {
+        awaits_loading_.set();
+    } else if (queue_.has_ready(delivered()) || is_draft_due()) {
         // Even an immediate timer lets the loop turn, so a handler that publishes in each delivery cannot stall it.
-        due = shard_.is_loading() ? net::later(loop_.now(), loading_poll) : loop_.now();
+        due = loop_.now();
     }
-    next_work_.set(merging_.reason.empty() ? due : std::min(due, merging_.retry_at));
+    for (const net::monotonic_time retry_at : {merging_.retry_at, saving_.retry_at}) {
+        due = retry_at > loop_.now() ? std::min(due, retry_at) : due;
+    }
+    next_work_.set(due);
 }
 
 // --- Truncating.
@@ -248,7 +257,7 @@ void causal_service_impl::schedule() {
 // A node that has not received an operation when its checkpoint arrives must merge the whole state. So a checkpoint is
 // saved first, and written once its operations are stable. An absent member cannot delay that for long: it gets the state.
 
-void causal_service_impl::truncate() {
+void causal_service_impl::draft_checkpoint() {
     if (covered_ != log().covered()) {
         covered_ = log().covered();
         backlog_ = 0;
@@ -258,7 +267,7 @@ void causal_service_impl::truncate() {
         draft_.reset();
         saving_ = {};
     }
-    if (!shard_.is_current() || loop_.now() < saving_.retry_at || !objects_.can_change(log_type_, log_key)) {
+    if (!may_truncate() || is_draft_due()) {
         return;
     }
     try {
@@ -270,22 +279,33 @@ void causal_service_impl::truncate() {
         } else if (!draft_ && backlog_ >= checkpoint_threshold()) {
             draft_ = draft{save_checkpoint(), std::min(backlog_ + options_.log_bytes_max / 4, backlog_max())};
         }
-        if (!draft_ || (!draft_->saved.covered.leq(stable_) && backlog_ < draft_->due_bytes)) {
-            return;
-        }
-        const checkpoint saved = std::exchange(draft_, std::nullopt)->saved;
-        PHOENIX_ASSERT(saved.covered.leq(delivered()),
-                       "a checkpoint replaces only operations that are in it");
+        saving_ = {};
+    } catch (const std::exception& e) {
+        fail(saving_, std::string("saving a checkpoint failed: ") + e.what());
+    }
+}
+
+bool causal_service_impl::is_draft_due() const {
+    return draft_ && (draft_->saved.covered.leq(stable_) || backlog_ >= draft_->due_bytes) && may_truncate();
+}
+
+void causal_service_impl::write_draft() {
+    const checkpoint saved = std::exchange(draft_, std::nullopt)->saved;
+    PHOENIX_ASSERT(saved.covered.leq(delivered()), "a checkpoint replaces only operations that are in it");
+    try {
         // In the same batch, the checkpoint would remove this node's latest operations before any peer has seen them.
+        // So publish() cannot write it: its caller may be in the middle of an update, or of an atomic batch.
         shard_.close_batch();
         write(causal_log(saved));
         ++counters_.states_saved;
     } catch (const std::exception& e) {
-        return fail(saving_, std::string("saving a checkpoint failed: ") + e.what());
+        fail(saving_, std::string("writing a checkpoint failed: ") + e.what());
     }
-    if (covered_ != log().covered()) {
-        truncate();
-    }
+    draft_checkpoint();
+}
+
+bool causal_service_impl::may_truncate() const {
+    return shard_.is_current() && loop_.now() >= saving_.retry_at && objects_.can_change(log_type_, log_key);
 }
 
 std::size_t causal_service_impl::checkpoint_threshold() const {
@@ -308,8 +328,7 @@ std::size_t causal_service_impl::backlog_max() const {
 
 checkpoint causal_service_impl::save_checkpoint() {
     const std::vector<std::byte> state = handler_->save_state();
-    // The log travels as one object, which needs room for operations and for concurrent checkpoints.
-    expect_size("a state", state.size(), objects_.value_limit().bytes_max / 16);
+    objects_.value_limit().check(state.size());
     return order_.make_checkpoint(std::string(key_text(state)));
 }
 
@@ -320,24 +339,22 @@ checkpoint causal_service_impl::save_checkpoint() {
 // Operation-Based Replicated Data Types (2017), section 5.
 
 net::task<> causal_service_impl::keep_stabilizing() {
-    const member_list& members = shard_.progress().members();
     for (;;) {
         co_await has_unstable_.wait();
         co_await net::sleep_for(barrier_interval_);
-        // A node that loads does not know all members. Barriers skip an excluded member, but it still publishes.
-        if (!shard_.is_current() || !members.excluded().empty()) {
+        work();
+        if (find_obstacle() != 0) {
             continue;
         }
-        work();
         const crdt::version_vector candidate = delivered();
-        co_await pass_barrier();
+        co_await shard_.rounds().pass(barrier_);
         work();
         if (find_blocker() == 0) {
             const auto busy = raise_flag(is_busy_);
             PHOENIX_ASSERT(stable_.leq(candidate) && candidate.leq(delivered()), "stability only grows");
             stable_ = candidate;
             call_handler("stabilize()", [&] { handler_->stabilize(stable_); });
-            truncate();
+            schedule();
         }
         if (stable_ == delivered()) {
             has_unstable_.reset();
@@ -345,20 +362,20 @@ net::task<> causal_service_impl::keep_stabilizing() {
     }
 }
 
-net::task<> causal_service_impl::pass_barrier() {
-    barrier_ = shard_.rounds().ask();
-    while (!shard_.rounds().has_passed(barrier_)) {
-        co_await shard_.ticked().wait_until(net::no_deadline);
-    }
-}
-
-node_id causal_service_impl::find_blocker() const {
+node_id causal_service_impl::find_obstacle() const {
+    // Barriers skip an excluded member, but it still publishes.
     if (const auto& excluded = shard_.progress().members().excluded(); !excluded.empty()) {
         return excluded.front();
     }
-    // A checkpoint that is not merged yet may have operations that are concurrent with the delivered ones.
-    if (!merging_.reason.empty() || !shard_.is_current()) {
-        return objects_.self().node;
+    // A node that loads does not know all members. A checkpoint that is not merged yet may have operations that are
+    // concurrent with the delivered ones. And a barrier says nothing about operations that the log has lost.
+    const bool is_ready = shard_.is_current() && merging_.reason.empty() && log().reaches(delivered());
+    return is_ready ? node_id() : objects_.self().node;
+}
+
+node_id causal_service_impl::find_blocker() const {
+    if (const node_id obstacle = find_obstacle(); obstacle != 0 || barrier_ == 0) {
+        return obstacle;
     }
     // Passing is not enough: the last operations of a member's former process may still be on their way.
     const barriers& rounds = shard_.rounds();
@@ -389,8 +406,7 @@ void causal_service_impl::report(net::log_level level, std::string_view key, con
 }
 
 causal_status causal_service_impl::status() const {
-    causal_status now{.stability_blocker =
-                          stable_ != delivered() && barrier_ != 0 ? find_blocker() : node_id(),
+    causal_status now{.stability_blocker = stable_ != delivered() ? find_blocker() : node_id(),
                       .failure = merging_.reason.empty() ? saving_.reason : merging_.reason,
                       .queue = queue_.usage(),
                       .pending = {},

@@ -20,7 +20,7 @@ namespace phoenix::replication::causal::detail {
 
 class causal_service_impl final : public causal_service, public service, private change_observer {
 public:
-    /// The types of the shard must include causal_log. The destructor does not use the shard.
+    /// The types of the shard must include causal_log. The service must outlive the shard.
     causal_service_impl(net::loop& owner, replication::detail::shard& data, std::shared_ptr<handler> receiver,
                         const node_tuning& tuning);
 
@@ -33,6 +33,9 @@ public:
     [[nodiscard]] const crdt::version_vector& stable() const noexcept override { return stable_; }
 
     [[nodiscard]] causal_status status() const override;
+
+    /// The part of run() that must go on while the node stops.
+    [[nodiscard]] net::task<> keep_delivering();
 
 private:
     /// The last failure of a step that is tried again after a pause.
@@ -61,10 +64,10 @@ private:
     void write(const causal_log& delta);
 
     // --- Delivering.
-    [[nodiscard]] net::task<> keep_delivering();
-    /// Does all that is due, except for stability.
+    [[nodiscard]] net::task<> work_after_loading();
+    /// Does all that is due, except for stability. Only for the tasks of this service, since it can close a batch.
     void work();
-    /// Delivers all operations that are ready, and truncates the log.
+    /// Delivers all operations that are ready, and drafts a checkpoint if the log needs one.
     void catch_up();
     void merge_checkpoints();
     void deliver(const operation& next);
@@ -76,7 +79,10 @@ private:
     void schedule();
 
     // --- Truncating.
-    void truncate();
+    void draft_checkpoint();
+    [[nodiscard]] bool is_draft_due() const;
+    void write_draft();
+    [[nodiscard]] bool may_truncate() const;
     /// Returns the `backlog_` at which this node saves a checkpoint.
     [[nodiscard]] std::size_t checkpoint_threshold() const;
     [[nodiscard]] std::size_t backlog_max() const;
@@ -84,7 +90,8 @@ private:
 
     // --- Stability.
     [[nodiscard]] net::task<> keep_stabilizing();
-    [[nodiscard]] net::task<> pass_barrier();
+    /// Returns the node because of which no barrier can show stability now; 0 if there is none.
+    [[nodiscard]] node_id find_obstacle() const;
     [[nodiscard]] node_id find_blocker() const;
 
     // --- Failures.
@@ -120,6 +127,8 @@ private:
     /// The latest request for a barrier.
     std::uint64_t barrier_ = 0;
     net::event has_unstable_;
+    /// Set if the shard was loading when the service last looked.
+    net::event awaits_loading_;
     net::event work_;
     net::event_timer next_work_;
     /// True during each call that can reach the handler.
