@@ -9,11 +9,12 @@ from contextlib import suppress
 from itertools import count, pairwise
 
 from crdts import ENCODING_VERSION, Reader, varint
-from link import Link, decode, require
+from link import Link, decode, encode, require
 from merkle import MerkleTree, first_u64, type_id
 
 APPLY, REMOVE, EXPIRE, PERSIST = range(4)  # the actions of client_write
 CHILDREN, LIST = 0, 2  # the queries of merkle_request
+CALL_TIMEOUT_NS = 5 * 10**9
 LISTED_MAX = 32  # For a subtree with more objects, another step down is cheaper than a list.
 
 
@@ -40,7 +41,7 @@ class Client:
         self.is_complete = False
         self.partial_state = b""  # the beginning of a state that continues in the next frame
         self.overtaken = None  # during a repair: the names of the objects that have arrived since it began
-        self.frames, self.writes, self.requests = count(1), count(1), count(1)
+        self.frames, self.calls, self.requests = count(1), count(1), count(1)
         self.link = Link(address, cluster, secret, self.types)
         self.link.send("ClientSubscribe", wholeStates=True)
         while not self.is_complete:
@@ -62,16 +63,15 @@ class Client:
     def update(self, crdt, key, operation, *arguments):
         """Asks the member to apply one of `crdt.operations`, as write() does."""
         alternative, *encoders = crdt.operations[operation]
-        encoded = [encode(argument) for encode, argument in zip(encoders, arguments, strict=True)]
+        encoded = [encoder(argument) for encoder, argument in zip(encoders, arguments, strict=True)]
         self.write(crdt, key, APPLY, ENCODING_VERSION + varint(alternative) + b"".join(encoded))
 
     def write(self, crdt, key, action, operation=b"", lifetime_us=0):
         """Returns once the member and this copy have the change. Raises Rejected if the member refuses it."""
-        self.link.send("ClientWrite", number=next(self.writes), type=type_id(crdt), key=key, action=action,
-                       operation=operation, lifetimeUs=lifetime_us)
-        result = self._wait_for("ClientResult")
-        if result.outcome >= 2:
-            raise Rejected(result.reason.decode(errors="replace"))
+        reply = self._call("phoenix.write", "ClientWrite", type=type_id(crdt), key=key, action=action,
+                           operation=operation, lifetimeUs=lifetime_us)
+        if reply.outcome >= 2:
+            raise Rejected(reply.reason.decode(errors="replace"))
 
     def poll(self):
         """Waits for a frame, normally at most a second, and handles it. Returns its table's name and its payload."""
@@ -109,6 +109,12 @@ class Client:
             self.objects[name] = key, state
         else:
             self.objects.pop(name, None)
+
+    def _call(self, method, table, **fields):
+        """Returns the rpc_reply. Only one call is open at a time, so the next reply is the right one."""
+        self.link.send("RpcRequest", id=next(self.calls), method=method, timeoutNs=CALL_TIMEOUT_NS,
+                       body=encode(table, fields))
+        return self._wait_for("RpcReply")
 
     def _wait_for(self, expected):
         while True:

@@ -239,16 +239,13 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 160);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
-    BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
     BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 13);
     BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 177);
-    BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
-    BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
-    BOOST_TEST(named == 72);
+    BOOST_TEST(named == 62);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -276,7 +273,9 @@ BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encod
 
 BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame) {
     std::string key(cache_request::key_bytes_max, 'k');
-    (void)encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024});
+    (void)encode(rpc_request{1, "phoenix.cache.revoke", std::chrono::nanoseconds::max(),
+                             encode(cache_revocation{key})},
+                 {.frame_bytes_max = 1024});
     key += 'k';
     (void)refusal(errc::limit_exceeded, [&] { (void)encode(cache_request{.key = key}); });
     (void)refusal(errc::malformed_message,

@@ -55,8 +55,7 @@ net::task<result<>> keyspace_clients::write(codec::client_write message, consist
     const shard_settings& node = space_.shared_.node;
     const net::monotonic_time deadline = net::later(node.loop->now(), timeout);
     const std::string key = std::exchange(message.key, std::string());
-    const codec::frame frame = codec::encode(message, node.shard.delta.frames);
-    keyspace::bytes argument(frame.payload().begin(), frame.payload().end());
+    keyspace::bytes argument = codec::encode(message, node.shard.delta.frames);
     causal_token token;
     const request_options extras{.token = is_followed ? &token : nullptr};
     // The operation itself refuses to add data while the memory is full.

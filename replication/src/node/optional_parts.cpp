@@ -40,12 +40,12 @@ namespace detail {
 
 namespace {
 
-/// Without this, a node would skip the frames of a client in silence.
+/// Without this, a node would skip the subscription of a client in silence.
 class clients_stand_in final : public builtin_protocol {
     [[nodiscard]] std::string_view name() const noexcept override { return "clients"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override {
-        static constexpr std::array all{codec::frame_kind::client_subscribe, codec::frame_kind::client_write};
+        static constexpr std::array all{codec::frame_kind::client_subscribe};
         return all;
     }
 

@@ -17,11 +17,11 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
               static_cast<int>(outcome::unknown) == static_cast<int>(codec::rpc_outcome::unknown));
 
 /// The errors that a reply can name, by their numbers on the wire. The first one stands for all others.
-[[nodiscard]] std::array<std::error_code, 13> rpc_errors() noexcept {
-    return {errc::handler_failed,       errc::unknown_method, errc::refused,       errc::overloaded,
-            errc::invalid_request,      errc::limit_exceeded, errc::unavailable,   errc::stopping,
-            net::errc::timed_out,       errc::conflict,       errc::level_not_met, errc::not_ready,
-            crdt::errc::unknown_members};
+[[nodiscard]] std::array<std::error_code, 14> rpc_errors() noexcept {
+    return {errc::handler_failed,        errc::unknown_method, errc::refused,       errc::overloaded,
+            errc::invalid_request,       errc::limit_exceeded, errc::unavailable,   errc::stopping,
+            net::errc::timed_out,        errc::conflict,       errc::level_not_met, errc::not_ready,
+            crdt::errc::unknown_members, errc::interrupted};
 }
 
 [[nodiscard]] codec::rpc_reply rpc_reply_of(std::uint64_t number, const result<>& status) {
@@ -98,8 +98,12 @@ rpc_protocol::rpc_protocol(node_id self, const codec::limits& frames) : frames_(
 
 // --- The caller.
 
+std::size_t rpc_protocol::open_calls(link_id link, const wire_method& method) const {
+    return links_.at(link).sent.count(method.name);
+}
+
 bool rpc_protocol::has_room(link_id link, const wire_method& method) const {
-    return link == own_link || links_.at(link).sent.count(method.name) < method.calls_max;
+    return link == own_link || open_calls(link, method) < method.calls_max;
 }
 
 call_id rpc_protocol::send_request(link_id link, const wire_method& method, const encoder& body,

@@ -82,13 +82,11 @@ public:
     /// For a client, which learns the limits from each member that it connects to.
     void set_limits(const codec::limits& frames) noexcept { frames_ = frames; }
 
-    /// Sends a frame of another protocol that must keep its place among the requests and replies of its lane.
-    void send(link_id link, codec::frame frame);
-
     // --- The caller. The link must be up, except for cancel().
 
     /// Sends a request. Calls `callback(result<Reply>)` once, perhaps before it returns, unless the call is cancelled.
-    /// The callback must not throw. A malformed reply has the outcome `unknown`, and closes the link.
+    /// A malformed reply has the outcome `unknown`, and closes the link. The callback may throw only to refuse the
+    /// message of a peer's reply, which closes the link too.
     template <class Reply, class Request, class Callback>
     call_id start(link_id link, const wire_method& method, const Request& request, net::nanoseconds timeout,
                   Callback callback) {
@@ -110,6 +108,9 @@ public:
 
     /// Drops the callback of a call, and tells the receiver. Does nothing if the call has ended.
     void cancel(call_id id) noexcept;
+
+    /// Returns the number of requests of this method that the peer has not answered.
+    [[nodiscard]] std::size_t open_calls(link_id link, const wire_method& method) const;
 
     /// False if start() would fail with errc::overloaded.
     [[nodiscard]] bool has_room(link_id link, const wire_method& method) const;
@@ -137,6 +138,10 @@ public:
 
     /// Like reply(), for the outcomes `rejected` and `unknown`.
     void fail(call_id id, const result<>& status) { send_reply(id, status, nullptr); }
+
+    /// Keeps a call open until the handler answers it, even if it is cancelled. Otherwise, a caller that cancels its
+    /// calls could make the handler hold more of them than wire_method::calls_max.
+    void ignore_cancel(call_id id) { on_cancel(id, nullptr, true); }
 
     /// Sets the function that frees a call's resources if the call is cancelled or its link closes. The function must
     /// not throw, and is dropped with the reply. If `replies_later`, a cancelled call stays open until the handler
@@ -210,6 +215,7 @@ private:
     void receive_request(link_id link, codec::lane lane, const codec::rpc_request& request);
     void receive_reply(link_id link, const codec::rpc_reply& message);
     void receive_cancel(call_id id);
+    void send(link_id link, codec::frame frame);
 
     codec::limits frames_;
     codec::limits local_frames_ = frames_;

@@ -1,10 +1,12 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/rpc.hpp>
 
 #include "../../support/test_cluster.hpp"
 #include "../from_environment.hpp"
 #include "../telemetry/scrape.hpp"
+#include "agents/cache/cache_context.hpp"
 #include "agents/cache/cache_service.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -430,6 +432,25 @@ BOOST_AUTO_TEST_CASE(a_lease_outlives_its_evicted_entry) {
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 
+BOOST_AUTO_TEST_CASE(a_holder_that_never_confirms_revocations_gets_no_more_leases) {
+    cache_lab lab(3, {.entries_max = 4});
+    lab.caches[3].reset();
+    lab.warm_up();
+    rpc_service& holder = *lab.test_cluster::operator[](3)->rpc().service();
+    std::size_t unconfirmed = 0;
+    const subscription serving = holder.serve<codec::cache_revocation>(
+        detail::revoke_method, [&](const auto&, const auto&) { ++unconfirmed; });
+    const codec::cache_request get{.key = lab.key_of(1), .wait = 100ms};
+    for (int round = 0; round < 8; ++round) {
+        BOOST_TEST(lab.put(1, get.key, "tea") == "ok");
+        const auto reply =
+            lab.await(3, holder.call<codec::cache_reply>(holder.link_to(1).value(), {"phoenix.cache"}, get,
+                                                         net::no_deadline));
+        BOOST_TEST(reply.value.version != 0U);
+    }
+    BOOST_TEST(unconfirmed == 4U);
+}
+
 BOOST_AUTO_TEST_CASE(the_least_recently_used_entry_makes_room) {
     cache_lab lab(1, {.bytes_max = 4096, .value_bytes_max = 1024});
     lab.warm_up();
@@ -485,6 +506,13 @@ BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
     BOOST_TEST((error(1, key, "a long value") == errc::limit_exceeded));
     BOOST_TEST((error(1, orphan, "") == errc::not_linked));
     BOOST_CHECK_THROW(cache_options{.bytes_max = 4096}.validate(), std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(a_cache_without_a_node_has_no_owner_to_ask) {
+    cache_lab lab(1);
+    lab.warm_up();
+    cache_service idle(lab.machine(1).here(), {});
+    BOOST_TEST(!lab.await(1, idle.get("price", 1s)).has_value());
 }
 
 BOOST_AUTO_TEST_CASE(a_cancelled_get_keeps_its_request_for_other_calls) {

@@ -146,13 +146,14 @@ net::task<result<>> visit_twice(const sim_client* guest) {
     co_return result;
 }
 
-net::task<> write_as_admin_client(net::loop* loop) {
+net::task<> write_as_admin_client(net::loop* loop, result<>* refusal) {
     admin_client guest(*loop, {.cluster = "lab", .secret = test_cluster::options(1).secret});
     const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
     co_await guest.connect(address);
-    const codec::frame write = codec::encode(
-        codec::client_write{1, client_types().at<words>().id(), "kept", codec::client_action::remove});
-    [[maybe_unused]] const codec::frame answer = co_await guest.ask(write, codec::frame_kind::client_result);
+    const codec::rpc_body write = codec::encode(
+        codec::client_write{client_types().at<words>().id(), "kept", codec::client_action::remove});
+    const result<codec::rpc_body> answer = co_await guest.call("phoenix.write", write);
+    *refusal = answer;
 }
 
 } // namespace
@@ -544,11 +545,11 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_admin_client_write)
     sim_client first(lab.world, client_types());
     first.catch_up();
     sim_client second(lab.world, client_types());
-    const net::sim::node& guest =
-        lab.world.add_node([](net::sim::node& on) { return write_as_admin_client(&on.here()); });
+    result<> refusal;
+    lab.world.add_node([&](net::sim::node& on) { return write_as_admin_client(&on.here(), &refusal); });
     lab.world.run_for(1s);
     BOOST_TEST(second->status().last_failure.find("clients_max") != std::string::npos);
-    BOOST_TEST(guest.failure().find("only from a client") != std::string::npos, guest.failure());
+    BOOST_TEST(is_rejected(refusal, errc::refused, "admin clients may not call"));
     lab.world.stop(first.machine());
     second.catch_up();
     BOOST_TEST(second->open<words>("kept")->size() == 1U);

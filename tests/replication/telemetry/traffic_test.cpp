@@ -281,9 +281,9 @@ BOOST_AUTO_TEST_CASE(the_objects_and_writes_of_clients_are_decoded) {
     BOOST_TEST(shows(printer.print(codec::encode(codec::client_objects{.entries = {tail, whole}})),
                      R"(stands "tea")"));
     const word_set::operation operation = word_set::operations::add{"salt"};
-    const codec::client_write write{
-        .number = 1, .type = type, .key = "basket", .operation = crdt::encode(operation)};
-    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set add("salt"))x"));
+    const codec::client_write write{.type = type, .key = "basket", .operation = crdt::encode(operation)};
+    const codec::rpc_request request{.id = 1, .method = "phoenix.write", .body = codec::encode(write)};
+    BOOST_TEST(shows(printer.print(codec::encode(request)), R"x("basket" set add("salt"))x"));
 }
 
 BOOST_AUTO_TEST_CASE(frames_inside_an_envelope_are_redacted_filtered_and_printed) {

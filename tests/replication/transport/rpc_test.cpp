@@ -237,6 +237,24 @@ BOOST_AUTO_TEST_CASE(a_method_serves_exactly_its_set_of_callers) {
     BOOST_TEST((served == std::vector{node_id(2), node_id(codec::admin_node)}));
 }
 
+BOOST_AUTO_TEST_CASE(cancelled_calls_that_the_handler_still_holds_count_towards_the_limit) {
+    constexpr link_id link{1};
+    rpc_protocol calls(1, {});
+    calls.link_up({}, link, {.replica = {2, 1}});
+    int held = 0;
+    const subscription serving =
+        calls.serve<codec::rpc_value>({"echo", 2}, [&](const rpc_call& call, const auto&) {
+            calls.ignore_cancel(call.id);
+            ++held;
+        });
+    for (std::uint64_t id = 1; id <= 5; ++id) {
+        calls.receive({}, link,
+                      codec::encode(codec::rpc_request{id, "echo", 1s, codec::encode(codec::rpc_value{})}));
+        calls.receive({}, link, codec::encode(codec::rpc_cancel{id}));
+    }
+    BOOST_TEST(held == 2);
+}
+
 BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) {
     constexpr link_id link{1};
     rpc_protocol calls(1, {});
@@ -295,16 +313,18 @@ BOOST_FIXTURE_TEST_CASE(a_cancelled_handler_counts_until_it_has_ended, rpc_lab) 
 
 BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_has_ended, rpc_lab) {
     const subscription serving = two->rpc().serve(echo, &echo_despite_cancellation);
-    rpc_service& calls = *one->rpc().service();
-    const link_id link = calls.link_to(2).value();
+    rpc_service& calls = *two->rpc().service();
+    const link_id link = calls.link_to(1).value();
     const codec::rpc_body body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
     const codec::frame request = codec::encode(codec::rpc_request{7, "echo", 1h, body});
-    calls.send(link, request);
+    two.machine().here().post([&] { calls.receive({}, link, request); });
     world.run_for(100ms);
-    calls.send(link, codec::encode(codec::rpc_cancel{7}));
-    calls.send(link, request);
-    world.run_for(3s);
-    BOOST_TEST(two.has_said("found 7 again"));
+    two.machine().here().post([&] { calls.receive({}, link, codec::encode(codec::rpc_cancel{7})); });
+    world.run_for(100ms);
+    BOOST_CHECK_EXCEPTION(
+        calls.receive({}, link, request), std::system_error, [](const std::system_error& e) {
+            return std::string_view(e.what()).find("found 7 again") != std::string_view::npos;
+        });
 }
 
 BOOST_AUTO_TEST_SUITE_END()

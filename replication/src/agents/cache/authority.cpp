@@ -1,7 +1,6 @@
 #include "agents/cache/authority.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/error.hpp>
 
 #include <algorithm>
 #include <functional>
@@ -75,10 +74,9 @@ net::monotonic_time authority::back_lease(net::monotonic_time now, net::nanoseco
     return end;
 }
 
-void authority::receive_ask(net::monotonic_time now, link_id link, const codec::cache_promise& ask,
-                            bool is_replaced) {
-    const crdt::replica_id asker = shared_.links.at(link).peer;
-    codec::cache_promise answer{codec::promise_step::answer, ask.view};
+codec::cache_promise authority::promise(net::monotonic_time now, const crdt::replica_id& asker,
+                                        const codec::cache_promise_request& ask, bool is_replaced) {
+    codec::cache_promise answer;
     if (view_ != 0 && ask.view == view_ && is_free(now) && !is_replaced &&
         std::ranges::binary_search(shared_.members, asker.node)) {
         given_promise& given = given_[asker.node];
@@ -88,26 +86,28 @@ void authority::receive_ask(net::monotonic_time now, link_id link, const codec::
             obligations_end_ = std::max(obligations_end_, given.end);
         }
     }
-    shared_.send(link, answer);
+    return answer;
 }
 
-void authority::receive_answer(net::monotonic_time now, link_id link, const codec::cache_promise& answer) {
-    cache_link& from = shared_.links.at(link);
-    const std::optional<net::monotonic_time> asked = std::exchange(from.asked, std::nullopt);
-    if (!asked) {
-        throw_error(errc::protocol_violation, "expected a cache_promise that answers an ask, found no ask");
+void authority::receive_answer(link_id link, std::uint64_t view, net::monotonic_time asked,
+                               const result<codec::cache_promise>& answer) {
+    const auto found = shared_.links.find(link);
+    if (found == shared_.links.end()) {
+        return;
     }
-    const net::nanoseconds duration = std::min(answer.duration, shared_.lease);
-    if (answer.view != view_ || duration == net::nanoseconds(0)) {
+    cache_link& from = found->second;
+    const net::monotonic_time now = shared_.now();
+    const net::nanoseconds duration = std::min(answer.value.duration, shared_.lease);
+    if (!answer || view != view_ || duration == net::nanoseconds(0)) {
         from.next_ask = now + shared_.lease / retries_per_lease;
         return;
     }
     // The new promise must not hide a gap after the previous ones.
     flush_if_lapsed(now);
     net::monotonic_time& end = received_[from.peer.node];
-    end = std::max(end, shared_.end_of(*asked, duration));
+    end = std::max(end, shared_.end_of(asked, duration));
     end_ = majority_end();
-    from.next_ask = *asked + duration / renewals_per_promise;
+    from.next_ask = asked + duration / renewals_per_promise;
 }
 
 void authority::follow_round_trip(net::monotonic_time now) {
@@ -115,7 +115,7 @@ void authority::follow_round_trip(net::monotonic_time now) {
     round_trip_due_ = now + options.lease / retries_per_lease;
     net::nanoseconds longest{0};
     for (const auto& [id, link] : shared_.links) {
-        if (link.has_cache && link.round_trip) {
+        if (link.round_trip) {
             longest = std::max(longest, link.round_trip());
         }
     }
@@ -133,15 +133,16 @@ net::monotonic_time authority::tick(net::monotonic_time now) {
     }
     net::monotonic_time next = has_entries ? end_ : net::no_deadline;
     for (auto& [id, link] : shared_.links) {
-        if (!link.has_cache || link.asked || link.peer.node == shared_.self.node ||
+        if (!shared_.calls->has_room(id, promise_method) || link.peer.node == shared_.self.node ||
             !std::ranges::binary_search(shared_.members, link.peer.node)) {
             continue;
         }
         if (now < link.next_ask) {
             next = std::min(next, link.next_ask);
         } else {
-            shared_.send(id, codec::cache_promise{codec::promise_step::ask, view_, shared_.lease});
-            link.asked = now;
+            shared_.calls->start<codec::cache_promise>(
+                id, promise_method, codec::cache_promise_request{view_, shared_.lease},
+                net::nanoseconds::max(), std::bind_front(&authority::receive_answer, this, id, view_, now));
         }
     }
     return next;

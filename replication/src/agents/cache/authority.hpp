@@ -36,11 +36,8 @@ public:
     [[nodiscard]] net::monotonic_time back_lease(net::monotonic_time now, net::nanoseconds wanted) noexcept;
 
     /// Answers an ask. `is_replaced` is true if a later process with the asker's node id is known.
-    void receive_ask(net::monotonic_time now, link_id link, const codec::cache_promise& ask,
-                     bool is_replaced);
-
-    /// Throws errc::protocol_violation if no ask is open on this link.
-    void receive_answer(net::monotonic_time now, link_id link, const codec::cache_promise& answer);
+    [[nodiscard]] codec::cache_promise promise(net::monotonic_time now, const crdt::replica_id& asker,
+                                               const codec::cache_promise_request& ask, bool is_replaced);
 
     /// Sends the asks that are due, and returns the time for the next call.
     [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
@@ -54,6 +51,9 @@ private:
     /// True if the obligations of earlier views and processes have ended.
     [[nodiscard]] bool is_free(net::monotonic_time now) const noexcept { return now >= grace_end_; }
 
+    /// Handles the answer to the ask that was sent at `asked`, for `view`.
+    void receive_answer(link_id link, std::uint64_t view, net::monotonic_time asked,
+                        const result<codec::cache_promise>& answer);
     void follow_round_trip(net::monotonic_time now);
 
     /// Returns the time until which a majority backs this node.

@@ -134,7 +134,7 @@ net::task<result<>> cache_client::update(codec::cache_request request, net::nano
             co_return checked;
         }
         const node_id node = shared_.owner_of(request.key);
-        const std::optional<link_id> link = link_to(node);
+        std::optional<link_id> link = link_to(node);
         const wire_method method = shared_.method();
         if (link && shared_.calls->has_room(*link, method)) {
             request.wait = std::max(last_attempt - shared_.now(), net::nanoseconds(0));
@@ -152,7 +152,9 @@ net::task<result<>> cache_client::update(codec::cache_request request, net::nano
             if (reply.error == net::errc::timed_out && *link == own_link) {
                 co_return cache_result_of(codec::cache_outcome::unconfirmed, node);
             }
-            if (!reply && reply.error != errc::overloaded) {
+            if (reply.error == errc::unknown_method) {
+                link.reset(); // the owner may yet add its cache
+            } else if (!reply && reply.error != errc::overloaded) {
                 co_return result<>(reply);
             }
         }
@@ -195,8 +197,7 @@ result<> cache_client::check(const codec::cache_request& request) const {
 }
 
 std::optional<link_id> cache_client::link_to(node_id node) const noexcept {
-    const std::optional<link_id> link = node != 0 ? shared_.calls->link_to(node) : std::nullopt;
-    return link && (*link == own_link || shared_.links.at(*link).has_cache) ? link : std::nullopt;
+    return node != 0 ? shared_.calls->link_to(node) : std::nullopt;
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -46,7 +46,7 @@ private:
         std::optional<codec::cache_reply> reply;
     };
 
-    /// Returns the link to the latest process of a node, if that process has a cache.
+    /// Returns nothing for the node 0, which owns all keys until the cache runs in a node.
     [[nodiscard]] std::optional<link_id> link_to(node_id node) const noexcept;
     /// Returns the open get for this key, or starts one. Returns null if the owner cannot be asked now.
     [[nodiscard]] std::shared_ptr<shared_get> share_get(const std::string& key);

@@ -25,14 +25,17 @@
 
 namespace phoenix::replication::agents::detail {
 
+inline constexpr wire_method promise_method{
+    .name = "phoenix.cache.promise", .calls_max = 1, .lane = codec::lane::control};
+
+/// A revocation must never be refused, since the sender of an update gets its reply without having confirmed one.
+/// cache_owner::read() bounds the unanswered revocations instead.
+inline constexpr wire_method revoke_method{"phoenix.cache.revoke", SIZE_MAX};
+
 struct cache_link {
     crdt::replica_id peer;
     /// See link_peer::round_trip.
     std::function<net::nanoseconds()> round_trip = {};
-    /// True once the peer has sent its hello.
-    bool has_cache = false;
-    /// The time of the unanswered ask for a promise.
-    std::optional<net::monotonic_time> asked = {};
     net::monotonic_time next_ask = {};
 };
 
@@ -66,15 +69,7 @@ struct cache_context {
 
     /// Replies share the lane of revocations, so that a revocation cannot overtake the reply that grants its lease.
     [[nodiscard]] wire_method method() const noexcept {
-        return {.name = "phoenix.cache",
-                .calls_max = options.requests_max,
-                .lane = lane_of(codec::cache_revocation::kind)};
-    }
-
-    /// Sends a message in order with the replies, so that a revocation follows the reply that has granted its lease.
-    template <class Message>
-    void send(link_id link, const Message& message) {
-        calls->send(link, codec::encode(message));
+        return {.name = "phoenix.cache", .calls_max = options.requests_max, .lane = revoke_method.lane};
     }
 
     net::loop& loop;

@@ -25,7 +25,9 @@ void cache_owner::read(net::monotonic_time now, call_id call, const codec::cache
         reply.value = found->entry.value;
         reply.ttl = found->expiry != net::no_deadline ? found->expiry - now : net::nanoseconds(0);
         const net::monotonic_time end = std::min(found->expiry, authority_.back_lease(now, request.wait));
-        if (end > now && shared_.store.add_lease(request.key, call.link, end)) {
+        const bool confirms_revocations =
+            shared_.calls->open_calls(call.link, revoke_method) < shared_.options.entries_max;
+        if (end > now && confirms_revocations && shared_.store.add_lease(request.key, call.link, end)) {
             reply.lease = end - now;
         }
     }
@@ -65,15 +67,28 @@ void cache_owner::update(net::monotonic_time now, call_id call, codec::cache_req
             request.ttl > net::nanoseconds(0) ? net::later(now, request.ttl) : net::no_deadline;
         shared_.store.insert(request.key, {{last_version_, std::move(request.value)}, expiry, true});
     }
-    for (const auto& [number, holder] : shared_.store.revoke(request.key)) {
-        shared_.send(holder, codec::cache_revocation{.lease = number, .key = request.key});
-    }
+    revoke(request.key);
     report(now, request.key);
     waiting_update applied{request.key, shared_.store.last_lease(), call, net::later(now, request.wait)};
     if (now >= stale_until(applied)) {
         return shared_.calls->reply(call, codec::cache_reply{});
     }
     waiting_.push_back(std::move(applied));
+}
+
+void cache_owner::revoke(const std::string& key) {
+    for (const auto& [number, holder] : shared_.store.revoke(key)) {
+        if (!shared_.links.contains(holder)) {
+            continue; // the lease has to run out
+        }
+        const auto release = [this, lease = number](const result<>& confirmation) {
+            if (confirmation) {
+                shared_.store.release(lease);
+            }
+        };
+        shared_.calls->start<codec::rpc_value>(holder, revoke_method, codec::cache_revocation{key},
+                                               net::nanoseconds::max(), release);
+    }
 }
 
 net::monotonic_time cache_owner::stale_until(const waiting_update& update) const noexcept {

@@ -46,6 +46,8 @@ private:
     /// Returns the reason why an update must not be applied, if there is one.
     [[nodiscard]] std::optional<codec::cache_outcome> refusal_of(net::monotonic_time now,
                                                                  const codec::cache_request& request);
+    /// Tells all holders of the key to drop their copies. A confirmation ends the lease.
+    void revoke(const std::string& key);
     /// Returns the time until which a holder may serve a value from before the update.
     [[nodiscard]] net::monotonic_time stale_until(const waiting_update& update) const noexcept;
 

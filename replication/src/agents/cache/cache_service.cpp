@@ -13,7 +13,7 @@
 #include "cluster/membership.hpp"
 
 #include <algorithm>
-#include <array>
+#include <functional>
 #include <utility>
 
 namespace phoenix::replication::agents {
@@ -40,7 +40,7 @@ struct cache_service::parts {
 
     /// Follows the node's identity, phase and member list. Call it only during calls from the node.
     void observe_node();
-    void receive_promise(net::monotonic_time now, link_id link, const codec::cache_promise& message);
+    void answer_with_promise(const rpc_call& call, const codec::cache_promise_request& ask);
 
     [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout) {
         return shared.is_watched(request.key) ? update_and_fetch(std::move(request), timeout)
@@ -59,6 +59,8 @@ struct cache_service::parts {
     detail::cache_client client{shared};
     subscription serving;
     subscription serving_keys;
+    subscription serving_promises;
+    subscription serving_revocations;
 
     const crdt::replica_id* node_self = nullptr;
     const membership* others = nullptr;
@@ -186,12 +188,6 @@ node_id cache_service::owner_of(std::string_view key) const noexcept {
 
 // --- The node.
 
-std::span<const codec::frame_kind> cache_service::kinds() const noexcept {
-    using enum codec::frame_kind;
-    static constexpr std::array all{cache_revocation, cache_promise};
-    return all;
-}
-
 void cache_service::attach(const node_context& node) {
     if (parts_->others != nullptr) {
         throw_error(errc::invalid_options, "adding a cache_service: expected one that no node has used");
@@ -214,6 +210,24 @@ void cache_service::attach(const node_context& node) {
                 parts_->owner.update(parts_->shared.now(), call.id, std::move(request));
             }
         });
+    parts_->serving_promises = node.calls.service()->serve<codec::cache_promise_request>(
+        detail::promise_method, std::bind_front(&parts::answer_with_promise, parts_.get()));
+    parts_->serving_revocations = node.calls.service()->serve<codec::cache_revocation>(
+        detail::revoke_method, [this](const rpc_call& call, const codec::cache_revocation& revocation) {
+            parts_->observe_node();
+            parts_->shared.store.erase(revocation.key);
+            parts_->shared.calls->reply(call.id, codec::rpc_value{});
+            if (parts_->shared.is_watched(revocation.key)) {
+                refresh(revocation.key);
+            }
+        });
+}
+
+void cache_service::parts::answer_with_promise(const rpc_call& call,
+                                               const codec::cache_promise_request& ask) {
+    observe_node();
+    const crdt::replica_id asker = shared.links.at(call.id.link).peer;
+    shared.calls->reply(call.id, authority.promise(shared.now(), asker, ask, is_replaced(asker)));
 }
 
 void cache_service::parts::observe_node() {
@@ -242,48 +256,11 @@ void cache_service::parts::observe_node() {
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     parts_->shared.links.try_emplace(link, detail::cache_link{peer.replica, peer.round_trip});
-    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
 }
 
 void cache_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     // Leases and promises stay in force: the other side may not have noticed yet.
     parts_->shared.links.erase(link);
-}
-
-void cache_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
-    detail::cache_context& shared = parts_->shared;
-    parts_->observe_node();
-    const net::monotonic_time now = shared.now();
-    if (frame.kind() == codec::frame_kind::cache_revocation) {
-        const auto message = codec::decode<codec::cache_revocation>(frame, {});
-        if (message.is_confirmation) {
-            shared.store.release(message.lease, link);
-        } else {
-            shared.store.erase(message.key);
-            shared.send(link, codec::cache_revocation{.lease = message.lease, .is_confirmation = true});
-            if (shared.is_watched(message.key)) {
-                refresh(message.key);
-            }
-        }
-    } else {
-        parts_->receive_promise(now, link, codec::decode<codec::cache_promise>(frame, {}));
-    }
-}
-
-void cache_service::parts::receive_promise(net::monotonic_time now, link_id link,
-                                           const codec::cache_promise& message) {
-    detail::cache_link& from = shared.links.at(link);
-    switch (message.step) {
-    case codec::promise_step::hello:
-        from.has_cache = true;
-        break;
-    case codec::promise_step::ask:
-        authority.receive_ask(now, link, message, is_replaced(from.peer));
-        break;
-    case codec::promise_step::answer:
-        authority.receive_answer(now, link, message);
-        break;
-    }
 }
 
 void cache_service::tick(net::monotonic_time /*now*/, protocol_output& /*out*/) {

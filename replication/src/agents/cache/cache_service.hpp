@@ -93,11 +93,15 @@ public:
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "cache"; }
 
-    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
     void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
-    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+
+    void receive(net::monotonic_time /*now*/, link_id /*link*/,
+                 const codec::received_frame& /*frame*/) override {}
+
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;

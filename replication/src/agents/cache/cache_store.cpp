@@ -161,9 +161,8 @@ std::vector<cache_store::revoked_lease> cache_store::revoke(std::string_view key
     return revoked;
 }
 
-void cache_store::release(std::uint64_t number, link_id holder) noexcept {
-    const auto found = leases_.find(number);
-    if (found != leases_.end() && found->second.holder == holder && found->second.is_revoked) {
+void cache_store::release(std::uint64_t number) noexcept {
+    if (leases_.contains(number)) {
         remove_lease(number);
     }
 }

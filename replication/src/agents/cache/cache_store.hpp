@@ -70,8 +70,8 @@ public:
     [[nodiscard]] bool add_lease(std::string_view key, link_id holder, net::monotonic_time end);
     /// Marks the key's leases as revoked, and returns those that were not revoked before.
     [[nodiscard]] std::vector<revoked_lease> revoke(std::string_view key);
-    /// Removes a revoked lease. Does nothing unless `holder` holds it.
-    void release(std::uint64_t number, link_id holder) noexcept;
+    /// Removes a revoked lease, unless it has ended already.
+    void release(std::uint64_t number) noexcept;
     /// Returns the last end of the key's leases with numbers up to `last`, apart from those of one holder.
     [[nodiscard]] net::monotonic_time leased_until(std::string_view key, std::uint64_t last,
                                                    link_id except) const noexcept;

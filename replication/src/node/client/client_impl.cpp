@@ -13,6 +13,7 @@
 
 #include "node/node_impl.hpp"
 #include "node/upgrade_coordinator.hpp"
+#include "services/client/write_method.hpp"
 #include "transport/backoff.hpp"
 #include "transport/socket_transport.hpp"
 
@@ -29,39 +30,12 @@ namespace {
 
 constexpr std::string_view client_component = "replication.client";
 
-void set_client_level(codec::client_write& message, consistency_level wanted, net::nanoseconds timeout) {
+void set_client_level(codec::client_write& message, consistency_level wanted) {
     static_assert(static_cast<int>(consistency_level::kind::all) ==
                   static_cast<int>(codec::client_level::all));
     message.level = static_cast<codec::client_level>(wanted.which());
     message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
     message.is_durable = wanted.is_durable();
-    message.timeout_ms = static_cast<std::uint32_t>(
-        std::clamp<std::int64_t>(timeout / std::chrono::milliseconds(1), 1, UINT32_MAX));
-}
-
-[[nodiscard]] result<> unanswered_write(bool is_linked) {
-    if (is_linked) {
-        return {outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
-    }
-    return {outcome::unknown, errc::closed, "the link has ended before the member's answer"};
-}
-
-[[nodiscard]] result<> answered_write(const codec::client_result& answer) {
-    switch (answer.outcome) {
-    case codec::client_outcome::unconfirmed:
-        return {outcome::unconfirmed, errc::level_not_met, answer.reason};
-    case codec::client_outcome::invalid:
-        return result<>::rejected(errc::invalid_request, answer.reason);
-    case codec::client_outcome::too_large:
-        return result<>::rejected(errc::limit_exceeded, answer.reason);
-    case codec::client_outcome::unavailable:
-        return result<>::rejected(errc::unavailable, answer.reason);
-    case codec::client_outcome::unknown:
-        return result<>::unknown(errc::interrupted, answer.reason);
-    case codec::client_outcome::applied:
-        break;
-    }
-    return {};
 }
 
 } // namespace
@@ -226,10 +200,6 @@ void client_impl::send_calls() {
 void client_impl::end_link() noexcept {
     link_ = nullptr;
     calls_.link_down(loop_.now(), member_link);
-    for (const auto& [number, sent] : writes_) {
-        sent->ended.set();
-    }
-    writes_.clear();
 }
 
 void client_impl::replace_credentials(const net::tls_credentials& credentials) {
@@ -245,10 +215,9 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
                            kind == codec::object_copies::kind;
     if (kind == codec::client_objects::kind) {
         receive_objects(codec::decode<codec::client_objects>(frame, frames_));
-    } else if (kind == codec::client_result::kind) {
-        receive_result(codec::decode<codec::client_result>(frame, frames_));
     } else if (std::ranges::count(calls_.kinds(), kind) > 0) {
         calls_.receive(loop_.now(), member_link, frame);
+        send_queued();
     } else if (is_answer && repair_ != nullptr) {
         repair_->receive(frame);
         answered_.set();
@@ -406,7 +375,7 @@ client_status client_impl::status() const {
 net::task<result<>> client_impl::write(codec::client_write message, client_write_options options) {
     const auto pending = std::make_shared<pending_write>();
     pending->message = std::move(message);
-    pending->wanted = options.wanted;
+    set_client_level(pending->message, options.wanted);
     pending->deadline = net::later(loop_.now(), options.timeout);
     net::event_timer timeout(loop_, pending->ended);
     if (phase_ != phase::ended) {
@@ -415,42 +384,36 @@ net::task<result<>> client_impl::write(codec::client_write message, client_write
         send_queued();
         co_await pending->ended.wait();
     }
-    if (pending->number == 0) {
+    if (!pending->is_sent) {
         co_return result<>::rejected(errc::unavailable, describe_obstacle());
     }
-    if (writes_.contains(pending->number)) {
+    if (!pending->status) {
         // The member answers at the deadline, so its result may still be on the way.
         pending->ended.reset();
         timeout.set(net::later(pending->deadline, session_options_.silence_max));
         co_await pending->ended.wait();
     }
-    if (pending->result) {
-        co_return answered_write(*pending->result);
-    }
-    co_return unanswered_write(writes_.contains(pending->number));
+    co_return pending->status.value_or(
+        result<>::unknown(net::errc::timed_out, "the member has not answered in time"));
 }
 
 void client_impl::send_queued() {
     while (!queued_.empty() && (queued_.front().expired() ||
-                                (is_current() && writes_.size() < codec::client_write::in_flight_max))) {
+                                (is_current() && calls_.has_room(member_link, client_write_method)))) {
         const std::shared_ptr<pending_write> next = queued_.front().lock();
         queued_.pop_front();
         if (next == nullptr || next->ended.is_set()) {
             continue;
         }
-        codec::client_write message = std::move(next->message);
-        message.number = next->number = ++last_write_;
-        set_client_level(message, next->wanted, next->deadline - loop_.now());
-        codec::frame frame;
-        try {
-            frame = codec::encode(message, frames_);
-        } catch (const std::system_error& e) {
-            next->result = codec::client_result{next->number, codec::client_outcome::too_large, e.what()};
-            next->ended.set();
-            continue;
-        }
-        writes_.emplace(next->number, next);
-        link_->send(std::move(frame));
+        next->is_sent = true;
+        const codec::client_write message = std::move(next->message);
+        const auto timeout =
+            std::max<net::nanoseconds>(next->deadline - loop_.now(), std::chrono::milliseconds(1));
+        calls_.start<codec::rpc_value>(member_link, client_write_method, message, timeout,
+                                       [next](const result<>& status) {
+                                           next->status = status;
+                                           next->ended.set();
+                                       });
     }
 }
 
@@ -462,19 +425,6 @@ std::string client_impl::describe_obstacle() const {
         return "the client has no link to a member. " + status_.last_failure;
     }
     return is_current() ? "too many writes await their results" : "the client's copy is not complete yet";
-}
-
-void client_impl::receive_result(codec::client_result result) {
-    const auto found = writes_.find(result.number);
-    if (found == writes_.end()) {
-        throw_error(
-            errc::protocol_violation,
-            fmt::format("expected the result of an unanswered write, found number {}", result.number));
-    }
-    found->second->result = std::move(result);
-    found->second->ended.set();
-    writes_.erase(found);
-    send_queued();
 }
 
 } // namespace phoenix::replication::detail

@@ -19,7 +19,6 @@
 #include <cstdint>
 #include <deque>
 #include <exception>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -62,12 +61,10 @@ private:
     struct pending_write {
         /// Emptied when it is sent.
         codec::client_write message;
-        consistency_level wanted = consistency_level::local;
         net::monotonic_time deadline{};
-        /// 0 while the write is queued.
-        std::uint64_t number = 0;
-        std::optional<codec::client_result> result;
-        /// Set when the result has arrived, the link has ended, or a timeout has passed.
+        bool is_sent = false;
+        std::optional<result<>> status;
+        /// Set when `status` is known, the client has stopped, or a timeout has passed.
         net::event ended;
     };
 
@@ -92,7 +89,6 @@ private:
     void receive_objects(codec::client_objects message);
     /// Sends as many queued writes as the link accepts.
     void send_queued();
-    void receive_result(codec::client_result result);
     /// Returns the reason why a write cannot be sent now.
     [[nodiscard]] std::string describe_obstacle() const;
 
@@ -130,7 +126,6 @@ private:
     net::monotonic_time time_received_{};
     /// The time stands still until it has reached this value.
     std::uint64_t time_floor_us_ = 0;
-    std::uint64_t last_write_ = 0;
     /// The unsent writes, oldest first. An entry expires when its caller stops waiting.
     std::deque<std::weak_ptr<pending_write>> queued_;
     /// Notified when the copy becomes current, and when run() ends.
@@ -143,8 +138,6 @@ private:
     /// The limits that both sides accept.
     codec::limits frames_;
     std::uint64_t received_frames_ = 0;
-    /// The writes without a result, by number, even if nobody waits for them any more.
-    std::map<std::uint64_t, std::shared_ptr<pending_write>> writes_;
     copy_repair* repair_ = nullptr;
     net::event answered_;
 };

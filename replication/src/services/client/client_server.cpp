@@ -4,9 +4,11 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "cluster/format_catalog.hpp"
+#include "services/client/write_method.hpp"
 
 #include <fmt/format.h>
 
@@ -25,13 +27,8 @@ constexpr std::size_t client_window_min = 16UL * 1024;
 constexpr std::size_t client_window_max = 1024UL * 1024;
 constexpr std::size_t client_frames_a_turn = 4;
 constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
-constexpr std::uint32_t client_timeout_ms = 5000;
 /// A forwarded write may outlast its client, so its time is limited.
-constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
-
-[[nodiscard]] std::uint32_t timeout_ms_of(const codec::client_write& write) noexcept {
-    return write.timeout_ms != 0 ? write.timeout_ms : client_timeout_ms;
-}
+constexpr net::nanoseconds forwarded_timeout_max = std::chrono::seconds(60);
 
 [[nodiscard]] std::size_t forwarding_cost(const codec::client_write& write) noexcept {
     constexpr std::size_t task_bytes = 1024;
@@ -56,27 +53,24 @@ constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
     return write.is_durable ? wanted.durable() : wanted;
 }
 
-[[nodiscard]] codec::client_outcome outcome_of_refusal(const std::error_code& code) noexcept {
+/// Returns the one of three causes that tells a client what to do about a rejected write.
+[[nodiscard]] errc cause_of_refusal(const std::error_code& code) noexcept {
     if (code == error_kind::try_later || code == error_kind::stopped || code == errc::interrupted ||
         code == net::errc::timed_out) {
         // The same write may succeed later, or at another member.
-        return codec::client_outcome::unavailable;
+        return errc::unavailable;
     }
-    return code == errc::limit_exceeded ? codec::client_outcome::too_large : codec::client_outcome::invalid;
+    return code == errc::limit_exceeded ? errc::limit_exceeded : errc::invalid_request;
 }
 
-[[nodiscard]] codec::client_outcome outcome_for_client(const result<>& status) noexcept {
-    switch (status.outcome) {
-    case outcome::ok:
-        return codec::client_outcome::applied;
-    case outcome::unconfirmed:
-        return codec::client_outcome::unconfirmed;
-    case outcome::rejected:
-        return outcome_of_refusal(status.error);
-    case outcome::unknown:
-        break;
+/// Replaces the error by one that docs/reference/wire.md lists for writes.
+[[nodiscard]] result<> status_for_client(result<> status) noexcept {
+    if (status.outcome == outcome::rejected) {
+        status.error = cause_of_refusal(status.error);
+    } else if (status.outcome != outcome::ok) {
+        status.error = status.outcome == outcome::unconfirmed ? errc::level_not_met : errc::interrupted;
     }
-    return codec::client_outcome::unknown;
+    return status;
 }
 
 } // namespace
@@ -105,9 +99,15 @@ const object_store& client_server::objects_of(const client_link& link) const {
 }
 
 std::span<const codec::frame_kind> client_server::kinds() const noexcept {
-    static constexpr codec::frame_kind all[] = {codec::client_subscribe::kind, codec::client_ack::kind,
-                                                codec::client_write::kind};
+    static constexpr codec::frame_kind all[] = {codec::client_subscribe::kind, codec::client_ack::kind};
     return all;
+}
+
+void client_server::attach(const node_context& node) {
+    loop_ = &node.loop;
+    calls_ = node.calls.service();
+    serving_ = calls_->serve<codec::client_write>(client_write_method,
+                                                  std::bind_front(&client_server::receive_write, this));
 }
 
 void client_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
@@ -133,12 +133,9 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
                                 codec::to_string(frame.kind())));
     }
     client_link& sender = found->second;
-    if (frame.kind() == codec::frame_kind::client_write) {
-        writers_.insert(link);
-        receive_write(now, link, sender, codec::decode<codec::client_write>(frame, frames_));
-    } else if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
+    if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
         sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
-        if (uses_keyspace(sender.subscribed) && sender.last_write != 0) {
+        if (uses_keyspace(sender.subscribed) && sender.has_written) {
             throw_error(errc::protocol_violation,
                         "expected the subscription to a keyspace before all writes");
         }
@@ -155,94 +152,94 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
 
 // --- Writes.
 
-void client_server::receive_write(net::monotonic_time now, link_id id, client_link& link,
-                                  const codec::client_write& write) {
-    if (write.number <= link.last_write) {
-        throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}",
-                                                          link.last_write, write.number));
+void client_server::receive_write(const rpc_call& call, const codec::client_write& write) {
+    const link_id id = call.id.link;
+    const auto found = links_.find(id);
+    if (found == links_.end()) {
+        return calls_->fail(call.id,
+                            result<>::rejected(errc::unavailable, "this member is closing the link"));
     }
-    if (link.results.size() >= codec::client_write::in_flight_max) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected at most {} writes without a result: wait for results",
-                                link.results.size()));
+    client_link& link = found->second;
+    link.has_written = true;
+    writers_.insert(id);
+    schedule(id, link);
+    calls_->ignore_cancel(call.id);
+    unsent_result& added = link.results.emplace_back(unsent_result{call.id, admit_write(link, write)});
+    if (added.status && uses_keyspace(link.subscribed)) {
+        added.is_forwarded = true;
+        added.deadline = net::later(loop_->now(), std::min(call.timeout, forwarded_timeout_max));
+        const auto end = std::make_shared<net::event>();
+        host_.spawn(forward(std::make_unique<forwarded_write>(
+            forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
+        forwarded_bytes_ += forwarding_cost(write);
+        return;
     }
-    link.last_write = write.number;
-    unsent_result& added = link.results.emplace_back(unsent_result{admit_write(link, write)});
-    if (added.result.outcome == codec::client_outcome::applied) {
-        if (uses_keyspace(link.subscribed)) {
-            added.is_forwarded = true;
-            added.deadline = net::later(
-                now, std::chrono::milliseconds(std::min(timeout_ms_of(write), forwarded_timeout_ms_max)));
-            const auto end = std::make_shared<net::event>();
-            host_.spawn(forward(std::make_unique<forwarded_write>(
-                forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
-            forwarded_bytes_ += forwarding_cost(write);
-            return;
-        }
-        added.result = apply(write);
+    if (added.status) {
+        added.status = apply(write);
     }
-    if (added.result.outcome != codec::client_outcome::applied) {
+    if (!added.status) {
         ++rejected_;
         return;
     }
     ++applied_;
     added.changes = objects_.changes();
     added.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
-    added.deadline = net::later(now, std::chrono::milliseconds(timeout_ms_of(write)));
+    added.deadline = net::later(loop_->now(), call.timeout);
     if (link.stream) {
         link.stream->request(added.changes);
     }
 }
 
-codec::client_result client_server::admit_write(client_link& link, const codec::client_write& write) {
-    using enum codec::client_outcome;
+result<> client_server::admit_write(client_link& link, const codec::client_write& write) {
     if (!host_.can_serve_clients()) {
-        return {write.number, unavailable,
-                "this member is loading, or is no longer a member: try again, or use another one"};
+        return result<>::rejected(
+            errc::unavailable,
+            "this member is loading, or is no longer a member: try again, or use another one");
     }
     const object_type* const type = objects_.types().find(write.type);
     if (type == nullptr) {
-        return {write.number, invalid,
-                "expected a type and version that this member knows, found " + type_to_string(write.type) +
-                    ": use the members' name for the type, and upgrade members before their clients"};
+        return result<>::rejected(
+            errc::invalid_request,
+            "expected a type and version that this member knows, found " + type_to_string(write.type) +
+                ": use the members' name for the type, and upgrade members before their clients");
     }
     const auto written = std::ranges::equal_range(link.formats, format_catalog::name_of_type(type->name()),
                                                   {}, &codec::data_format::name);
     for (const codec::data_format& each : written) {
         if (std::string why = host_.admit_format(each); !why.empty()) {
-            return {write.number, invalid, std::move(why)};
+            return result<>::rejected(errc::invalid_request, std::move(why));
         }
     }
     link.formats.erase(written.begin(), written.end());
     if (uses_keyspace(link.subscribed)) {
         if (!link.stream || objects_.is_frozen()) {
-            return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};
+            return result<>::rejected(errc::unavailable,
+                                      "this member is loading the client's objects, or is stopping");
         }
         if (forwarded_bytes_ >= bytes_max_ / 2) {
-            return {write.number, unavailable,
-                    "too many writes wait for replicas: try again, or raise "
-                    "node_options::clients.client_bytes_max"};
+            return result<>::rejected(errc::unavailable,
+                                      "too many writes wait for replicas: try again, or raise "
+                                      "node_options::clients.client_bytes_max");
         }
     }
-    return {write.number};
+    return {};
 }
 
-codec::client_result client_server::apply(const codec::client_write& write) {
-    using enum codec::client_outcome;
+result<> client_server::apply(const codec::client_write& write) {
     const object_type* const type = objects_.types().find(write.type);
     const auto handler = handlers_.find(type->id());
     if (handler == handlers_.end() || !handler->second) {
-        return {write.number, invalid,
-                "clients can only read the type " + quote_key(type->name()) +
-                    ": call accept_client_writes() on the member"};
+        return result<>::rejected(errc::invalid_request, "clients can only read the type " +
+                                                             quote_key(type->name()) +
+                                                             ": call accept_client_writes() on the member");
     }
     try {
         objects_.check_change(*type, write.key);
         handler->second(write);
     } catch (const std::system_error& e) {
-        return {write.number, outcome_of_refusal(e.code()), e.what()};
+        return result<>::rejected(cause_of_refusal(e.code()), e.what());
     }
-    return {write.number};
+    return {};
 }
 
 net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
@@ -250,7 +247,6 @@ net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
         forwarded_bytes_ -= forwarding_cost(write->message);
         write->end->set();
     });
-    net::loop& loop = co_await net::this_loop();
     if (write->previous_end != nullptr) {
         co_await write->previous_end->wait();
     }
@@ -264,7 +260,7 @@ net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
     const bool is_followed =
         selection.topics().covers(objects_.types().find(message.type)->id(), message.key);
     const consistency_level wanted = requested_level(message);
-    const net::nanoseconds timeout = write->answer->deadline - loop.now();
+    const net::nanoseconds timeout = write->answer->deadline - loop_->now();
     result<> status =
         result<>::rejected(errc::unavailable, "earlier writes of the key have used up the time");
     try {
@@ -293,23 +289,22 @@ void client_server::finish(const forwarded_write& write, const result<>& status)
         link.last_ends.erase(write.message.key);
     }
     write.answer->is_forwarded = false;
-    write.answer->result = {write.message.number, outcome_for_client(status), status.reason};
+    write.answer->status = status_for_client(status);
     write.answer->changes = objects_of(link).changes();
     link.stream.value().request(write.answer->changes);
     schedule(write.link, link);
     request_tick();
 }
 
-void client_server::send_results(net::monotonic_time now, link_id id, client_link& link,
-                                 protocol_output& out) {
+void client_server::send_results(net::monotonic_time now, link_id id, client_link& link) {
     for (auto each = link.results.begin(); each != link.results.end();) {
         if (each->check) {
             if (const std::optional<acknowledgements> too_few = each->check(); !too_few) {
                 each->check = nullptr;
             } else if (each->deadline <= now) {
                 each->check = nullptr;
-                each->result = {each->result.number, codec::client_outcome::unconfirmed,
-                                "level not met: " + to_string(*too_few)};
+                each->status =
+                    result<>::unconfirmed(errc::level_not_met, "level not met: " + to_string(*too_few));
             } else {
                 timeout_due_ = std::min(timeout_due_, each->deadline);
             }
@@ -324,9 +319,8 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
             ++each;
             continue;
         }
-        std::string& reason = each->result.reason;
-        reason.resize(std::min(reason.size(), codec::client_result::reason_bytes_max));
-        out.send(id, codec::encode(each->result));
+        // The entries of this tick still precede the reply: the node sends them before it ticks `calls_`.
+        calls_->reply(each->call, codec::rpc_value{}, each->status);
         each = link.results.erase(each);
     }
     if (link.results.empty()) {
@@ -481,7 +475,7 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
                 schedule(id, link);
                 work += full_frame;
             }
-            send_results(now, id, link, out);
+            send_results(now, id, link);
         } catch (const std::exception& e) {
             out.fail(id, e.what());
             link_down(now, id);

@@ -18,6 +18,7 @@
 #include "services/client/client_host.hpp"
 #include "services/client/copy_stream.hpp"
 #include "services/client/followed_copy.hpp"
+#include "transport/rpc_service.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -55,6 +56,7 @@ public:
     [[nodiscard]] std::string_view name() const noexcept override { return "clients"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
@@ -68,7 +70,8 @@ public:
 
 private:
     struct unsent_result {
-        codec::client_result result;
+        call_id call;
+        result<> status;
         /// The client must get the changes up to this number first; 0 for a rejected write.
         std::uint64_t changes = 0;
         /// Empty once the outcome is known.
@@ -106,18 +109,17 @@ private:
         /// Begins once the client has subscribed and the node can serve it.
         std::optional<copy_stream> stream = {};
         std::list<unsent_result> results = {};
-        std::uint64_t last_write = 0;
+        bool has_written = false;
         /// The time of the last acknowledgement, or else of the beginning of the stream.
         net::monotonic_time acknowledged = {};
         /// True while the link is in `ready_`.
         bool is_ready = false;
     };
 
-    void receive_write(net::monotonic_time now, link_id id, client_link& link,
-                       const codec::client_write& write);
-    /// Returns the outcome `applied` unless the write must be rejected, whatever its object.
-    [[nodiscard]] codec::client_result admit_write(client_link& link, const codec::client_write& write);
-    [[nodiscard]] codec::client_result apply(const codec::client_write& write);
+    void receive_write(const rpc_call& call, const codec::client_write& write);
+    /// Returns `ok` unless the write must be rejected, whatever its object.
+    [[nodiscard]] result<> admit_write(client_link& link, const codec::client_write& write);
+    [[nodiscard]] result<> apply(const codec::client_write& write);
     [[nodiscard]] net::task<> forward(std::unique_ptr<forwarded_write> write);
     void finish(const forwarded_write& write, const result<>& status);
     /// Begins the link's stream, unless its objects have yet to arrive.
@@ -137,12 +139,16 @@ private:
     /// Returns true if the stream has more to send at once.
     [[nodiscard]] bool send_objects(net::monotonic_time now, link_id id, client_link& link,
                                     protocol_output& out);
-    void send_results(net::monotonic_time now, link_id id, client_link& link, protocol_output& out);
+    void send_results(net::monotonic_time now, link_id id, client_link& link);
 
     object_store& objects_;
     client_host& host_;
     const codec::limits frames_;
     const std::size_t bytes_max_;
+    /// Null until the server is added to a node.
+    net::loop* loop_ = nullptr;
+    std::shared_ptr<rpc_service> calls_;
+    subscription serving_;
     state_budget states_;
     /// By the id of the type's latest version.
     std::map<std::uint64_t, write_handler> handlers_;

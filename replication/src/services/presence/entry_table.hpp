@@ -59,7 +59,7 @@ public:
 
     // --- Copying.
 
-    /// Returns the request for the changes that this copy lacks, without `owner` and `number`.
+    /// Returns the request for the changes that this copy lacks, without `owner`.
     [[nodiscard]] codec::presence_fetch next_fetch() const noexcept;
 
     /// Answers a request with changes of at most `bytes_max`, which must suffice for the largest entry.

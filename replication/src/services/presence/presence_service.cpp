@@ -5,6 +5,7 @@
 #include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/rpc.hpp>
 
 #include "base/pacing.hpp"
 
@@ -20,6 +21,14 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+/// A peer has one unanswered request for each owner, and few for owners that it has deleted in the meantime.
+constexpr wire_method presence_fetch_method{
+    .name = "phoenix.presence", .calls_max = 4 * presence_service::owners_max, .lane = codec::lane::control};
+
+} // namespace
+
 presence_service::presence_service(const presence_options& options, const codec::limits& frames,
                                    std::function<void()> on_first_use)
     : options_(options), frames_(frames), on_first_use_(std::move(on_first_use)) {}
@@ -28,6 +37,9 @@ void presence_service::attach(const node_context& node) {
     node_self_ = &node.self;
     others_ = &node.internals.members;
     detector_ = &node.internals.detector;
+    calls_ = node.calls.service();
+    serving_ = calls_->serve<codec::presence_fetch>(presence_fetch_method,
+                                                    std::bind_front(&presence_service::receive_fetch, this));
     self_ = node.self;
     owner_state& here = owners_[self_];
     here.is_alive = here.is_shown = true;
@@ -226,7 +238,7 @@ void presence_service::observe_self() {
     }
     set_shown(self_, own(), false);
     if (const auto other = owners_.find(*node_self_); other != owners_.end()) {
-        set_shown(other->first, other->second, false);
+        drop_entries(other->first, other->second);
         owners_.erase(other);
     }
     auto moved = owners_.extract(self_);
@@ -241,7 +253,7 @@ void presence_service::observe_members() {
         if (each->first == self_ || is_current(each->first)) {
             ++each;
         } else {
-            set_shown(each->first, each->second, false);
+            drop_entries(each->first, each->second);
             each = owners_.erase(each);
         }
     }
@@ -312,7 +324,9 @@ void presence_service::drop_entries(const crdt::replica_id& id, owner_state& own
     owner.entries = entry_table();
     owner.version_to_show = std::max<std::uint64_t>(owner.version, 1);
     owner.reserved_bytes = 0;
-    owner.asked.reset();
+    if (const std::optional<call_id> open = std::exchange(owner.asked, std::nullopt)) {
+        calls_->cancel(*open);
+    }
 }
 
 bool presence_service::delays_stop() const noexcept {
@@ -327,7 +341,8 @@ void presence_service::check() const noexcept {
     for (const auto& [id, owner] : owners_) {
         PHOENIX_ASSERT(owner.is_alive ? !owner.has_left : !owner.is_shown,
                        "only entries of living owners are shown", id.node, id.incarnation);
-        PHOENIX_ASSERT(!owner.asked || links_.contains(*owner.asked), "a fetch ends with its link", id.node);
+        PHOENIX_ASSERT(!owner.asked || links_.contains(owner.asked->link), "a fetch ends with its link",
+                       id.node);
     }
 }
 
@@ -367,14 +382,11 @@ constexpr std::size_t presence_page_bytes = 32UL * 1024;
 /// Nothing is sent to a peer while more bytes than this wait in the link's control lane.
 constexpr std::size_t presence_backlog_max = 256UL * 1024;
 
-/// A peer has one unanswered request for each owner, and few for owners that it has deleted in the meantime.
-constexpr std::size_t presence_requests_max = 4 * presence_service::owners_max;
-
 } // namespace
 
 std::span<const codec::frame_kind> presence_service::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr std::array all{presence_owners, presence_neighbours, presence_fetch, presence_page};
+    static constexpr std::array all{presence_owners, presence_neighbours};
     return all;
 }
 
@@ -407,23 +419,23 @@ void presence_service::link_down(net::monotonic_time /*now*/, link_id link) noex
             owner.route.reset();
             ++revision_;
         }
-        if (owner.asked == link) {
-            owner.asked.reset();
-        }
     }
     has_work_ = has_link_changes_ = true;
 }
 
 // --- Receiving.
 
-void presence_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+presence_service::link_state& presence_service::sender_at(link_id link) {
     const auto found = links_.find(link);
     if (found == links_.end()) {
         throw_error(errc::protocol_violation,
-                    "expected presence messages only between nodes that announce presence, found " +
-                        std::string(codec::to_string(frame.kind())));
+                    "expected presence messages only between nodes that announce presence");
     }
-    link_state& from = found->second;
+    return found->second;
+}
+
+void presence_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    link_state& from = sender_at(link);
     has_work_ = has_work_ || !is_used_ || frame.kind() != codec::frame_kind::presence_owners;
     // A list of neighbours does not show that an entry exists. Peers send it until they stop.
     is_used_ = is_used_ || frame.kind() != codec::frame_kind::presence_neighbours;
@@ -432,21 +444,20 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
         for (const codec::presence_owner& row : message.rows) {
             receive_row(now, link, row);
         }
-    } else if (frame.kind() == codec::frame_kind::presence_neighbours) {
+    } else {
         from.neighbours = codec::decode<codec::presence_neighbours>(frame.payload(), frames_).processes;
         ++topology_;
         for (const auto& [id, owner] : owners_) {
             schedule_row(from, id);
         }
-    } else if (frame.kind() == codec::frame_kind::presence_page) {
-        receive_page(link, codec::decode<codec::presence_page>(frame.payload(), frames_));
-    } else if (from.requests.size() < presence_requests_max) {
-        from.requests.push_back(codec::decode<codec::presence_fetch>(frame.payload(), frames_));
-    } else {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("expected at most {} unanswered presence_fetch messages, found more",
-                                presence_requests_max));
     }
+}
+
+void presence_service::receive_fetch(const rpc_call& call, const codec::presence_fetch& request) {
+    // The answer waits for serve(), so that many pages neither stall this node nor flood the control lane.
+    sender_at(call.id.link).requests.emplace_back(call.id, request);
+    calls_->ignore_cancel(call.id);
+    is_used_ = has_work_ = true;
 }
 
 void presence_service::receive_row(net::monotonic_time now, link_id link, const codec::presence_owner& row) {
@@ -526,14 +537,15 @@ void presence_service::reset_if_refuted(net::monotonic_time now, const codec::pr
     }
 }
 
-void presence_service::receive_page(link_id link, codec::presence_page page) {
-    const auto found = owners_.find(from_wire(page.owner));
-    if (found == owners_.end() || found->second.asked != link || found->second.fetch_number != page.number) {
-        return; // the entries were dropped after the request
-    }
+void presence_service::receive_page(link_id link, const crdt::replica_id& process,
+                                    result<codec::presence_page> reply) {
+    const auto found = owners_.find(process);
+    PHOENIX_ASSERT(found != owners_.end(), "a fetch ends with its owner", process.node);
     auto& [id, owner] = *found;
+    codec::presence_page& page = reply.value;
     owner.asked.reset();
-    if (page.latest == 0) {
+    has_work_ = true;
+    if (!reply || page.latest == 0) {
         owner.offers.erase(link);
         return;
     }
@@ -557,6 +569,7 @@ presence_service::owner_state* presence_service::find_or_add(const crdt::replica
         if (oldest->second.is_alive || oldest->first == self_) {
             return nullptr;
         }
+        drop_entries(oldest->first, oldest->second);
         owners_.erase(oldest);
     }
     return &owners_[id];
@@ -583,7 +596,7 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
             }
         }
     }
-    if (!best) {
+    if (!best || !calls_->has_room(*best, presence_fetch_method)) {
         return;
     }
     const std::uint64_t bytes = owner.offers.at(*best).bytes;
@@ -600,10 +613,9 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
         return;
     }
     request.owner = to_wire(id);
-    request.number = ++fetches_;
-    out.send(*best, codec::encode(request, frames_));
-    owner.asked = best;
-    owner.fetch_number = request.number;
+    owner.asked = calls_->start<codec::presence_page>(
+        *best, presence_fetch_method, request, net::nanoseconds::max(),
+        std::bind_front(&presence_service::receive_page, this, *best, id));
     owner.reserved_bytes = bytes;
     owner.is_refused = false;
 }
@@ -692,13 +704,12 @@ bool presence_service::serve(net::monotonic_time now, link_id link, link_state& 
     if (to.requests.empty()) {
         return false;
     }
-    const codec::presence_fetch& asked = to.requests.front();
+    const auto& [call, asked] = to.requests.front();
     const auto found = owners_.find(from_wire(asked.owner));
-    const std::size_t bytes_max =
-        std::min<std::size_t>(presence_page_bytes, frames_.frame_bytes_max) - codec::presence_overhead_bytes;
-    out.send(link, codec::encode(found != owners_.end() ? found->second.entries.page_for(asked, bytes_max)
-                                                        : codec::presence_page{asked.owner, asked.number},
-                                 frames_));
+    const std::size_t bytes_max = std::min<std::size_t>(presence_page_bytes, frames_.frame_bytes_max) -
+                                  codec::presence_overhead_bytes - codec::rpc_reply::overhead_bytes;
+    calls_->reply(call, found != owners_.end() ? found->second.entries.page_for(asked, bytes_max)
+                                               : codec::presence_page{});
     to.requests.pop_front();
     return !to.requests.empty();
 }

@@ -20,16 +20,19 @@
 #include "services/presence/entry_table.hpp"
 #include "services/presence/presence_feed.hpp"
 #include "services/presence/presence_protocol.hpp"
+#include "transport/rpc_service.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -109,9 +112,8 @@ private:
         std::optional<link_id> route;
         /// The latest heartbeat from any link that can carry messages.
         std::uint64_t routed_heartbeat = 0;
-        /// The link and the number of the unanswered fetch.
-        std::optional<link_id> asked;
-        std::uint64_t fetch_number = 0;
+        /// The unanswered fetch. Its callback needs this state, so drop_entries() must precede its deletion.
+        std::optional<call_id> asked;
         /// The size that the copy will have once it is complete.
         std::uint64_t reserved_bytes = 0;
         /// The first and the last arrival of an unbroken series of rows that are behind this state.
@@ -133,7 +135,7 @@ private:
         std::vector<codec::identity> neighbours = {};
         /// The owners whose rows are to be sent.
         std::set<crdt::replica_id> rows_due = {};
-        std::deque<codec::presence_fetch> requests = {};
+        std::deque<std::pair<call_id, codec::presence_fetch>> requests = {};
         bool has_own_neighbours = false;
         /// True once the peer has confirmed that this node has left.
         bool knows_of_stop = false;
@@ -174,17 +176,20 @@ private:
     void discount_stall(net::monotonic_time now);
     void update_visibility(net::monotonic_time now, protocol_output& out);
     void set_shown(const crdt::replica_id& id, owner_state& owner, bool is_shown);
-    /// Hides the entries of another node, and frees their memory.
+    /// Hides the entries of another node, frees their memory, and cancels their fetch.
     void drop_entries(const crdt::replica_id& id, owner_state& owner);
     /// Returns an observer that tells the subscribers of changes while the owner is shown.
     [[nodiscard]] entry_table::observer notifier_of(const crdt::replica_id& id, const owner_state& owner);
     void check() const noexcept;
 
     // --- Messages: presence_exchange.cpp
+    /// Throws errc::protocol_violation if the peer has not announced presence.
+    [[nodiscard]] link_state& sender_at(link_id link);
     void receive_row(net::monotonic_time now, link_id link, const codec::presence_owner& row);
     /// Forgets the state of an owner whose rows have stayed behind it for a whole timeout. A relay has made it up.
     void reset_if_refuted(net::monotonic_time now, const codec::presence_owner& row, owner_state& owner);
-    void receive_page(link_id link, codec::presence_page page);
+    void receive_fetch(const rpc_call& call, const codec::presence_fetch& request);
+    void receive_page(link_id link, const crdt::replica_id& process, result<codec::presence_page> reply);
     /// Returns null if there are too many owners.
     [[nodiscard]] owner_state* find_or_add(const crdt::replica_id& id);
     /// Schedules an owner's row for all peers that need it, apart from `except`.
@@ -209,6 +214,8 @@ private:
     const crdt::replica_id* node_self_ = nullptr;
     const membership* others_ = nullptr;
     const failure_detector* detector_ = nullptr;
+    std::shared_ptr<rpc_service> calls_;
+    subscription serving_;
 
     crdt::replica_id self_{};
     /// After attach(), this always contains `self_`.
@@ -228,7 +235,6 @@ private:
     /// Increases with each new link, and with each list of neighbours from a peer.
     std::uint64_t topology_ = 1;
     std::uint64_t revision_ = 0;
-    std::uint64_t fetches_ = 0;
     std::uint64_t resets_ = 0;
     std::uint64_t timeouts_ = 0;
     /// True once this node has heard of an entry.

@@ -1,7 +1,7 @@
 // The messages of presence: the heartbeats of owners, and the requests and replies that copy their entries.
 //
-//   const frame asked = encode(presence_fetch{.owner = owner, .number = 1});
-//   const auto page = decode<presence_page>(received, bounds);
+//   const rpc_body asked = encode(presence_fetch{.owner = owner});
+//   const auto page = decode<presence_page>(answer.body, bounds);
 #pragma once
 
 #include <phoenix/codec/detail/generated/presence.hpp>
