@@ -176,9 +176,11 @@ net::task<std::string> buggy_process::use_causal_delivery() {
 
 net::task<std::string> buggy_process::use_channel() {
     // Each round has its own channel, since a relay can alter the name in a subscription unnoticed.
-    if (const std::string name = std::to_string(ledger_.round); std::exchange(channel_, name) != name) {
+    if (const std::string name = std::to_string(ledger_.round); channel_ != name) {
         listening_ = node_.channels().subscribe(
             name, [this](const replication::channel_message& got) { heard_.emplace(got.payload); });
+        // Only now, since a fenced node refuses the subscription, and must try again.
+        channel_ = name;
     }
     for (const auto& each : ledger_.sound) {
         if (!heard_.contains(key_of(each.first, ledger_.round))) {
