@@ -21,10 +21,10 @@ RECORD_BYTES_MAX = 16 * 1024
 TIMEOUT_SECONDS = 10
 
 # The kinds of frames on each lane, by the names of their tables.
-CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 129,
-           "ClientSubscribe": 187, "ClientAck": 189}
-BULK = {"MerkleRequest": 130, "MerkleReply": 131, "ObjectRequest": 132, "ObjectCopies": 133,
-        "ClientObjects": 188, "RpcRequest": 163, "RpcReply": 164}
+CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 33,
+           "ClientSubscribe": 147, "ClientAck": 149}
+BULK = {"MerkleRequest": 188, "MerkleReply": 189, "ObjectRequest": 190, "ObjectCopies": 191,
+        "ClientObjects": 148, "RpcRequest": 35, "RpcReply": 36}
 KINDS = CONTROL | BULK
 TABLES = {kind: table for table, kind in KINDS.items()}
 

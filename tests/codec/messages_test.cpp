@@ -218,34 +218,42 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::ack) == 16);
     BOOST_TEST(static_cast<int>(frame_kind::transfer_cancel) == 26);
     BOOST_TEST(static_cast<int>(frame_kind::batch_ack) == 27);
-    BOOST_TEST(static_cast<int>(frame_kind::members) == 128);
-    BOOST_TEST(static_cast<int>(frame_kind::object_offer) == 134);
-    BOOST_TEST(static_cast<int>(frame_kind::durable_batches) == 136);
+    BOOST_TEST(static_cast<int>(frame_kind::members) == 28);
+    BOOST_TEST(static_cast<int>(frame_kind::object_offer) == 34);
+    BOOST_TEST(static_cast<int>(frame_kind::durable_batches) == 129);
     BOOST_TEST(static_cast<int>(frame_kind::packed) == 8);
     int named = 0;
     for (int number = 0; number < 256; ++number) {
         named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
-    BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
-    BOOST_TEST(static_cast<int>(frame_kind::raft_relay) == 154);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 139);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_relay) == 140);
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 9);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 10);
-    BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 143);
-    BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
-    BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
-    BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
-    BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
-    BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 158);
-    BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 160);
-    BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
-    BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
-    BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 170);
+    BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 128);
+    BOOST_TEST(static_cast<int>(frame_kind::barrier) == 31);
+    BOOST_TEST(static_cast<int>(frame_kind::watermark) == 32);
+    BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 131);
+    BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 130);
+    BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 29);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 132);
+    BOOST_TEST(static_cast<int>(frame_kind::list_request) == 134);
+    BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 144);
+    BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 13);
-    BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 177);
-    BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);
-    BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
-    BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
+    BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 30);
+    BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
+    BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);
+    BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 35);
     BOOST_TEST(named == 62);
+}
+
+BOOST_AUTO_TEST_CASE(half_of_the_optional_kinds_are_free) {
+    int unused = 0;
+    for (int number = 128; number < 192; ++number) {
+        unused += to_string(static_cast<frame_kind>(number)).empty() ? 1 : 0;
+    }
+    BOOST_TEST(unused >= 32, "only " << unused << " are free: give a new request a method, not a kind");
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
