@@ -21,10 +21,10 @@ RECORD_BYTES_MAX = 16 * 1024
 TIMEOUT_SECONDS = 10
 
 # The kinds of frames on each lane, by the names of their tables.
-CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 129,
-           "ClientSubscribe": 187, "ClientAck": 189}
-BULK = {"MerkleRequest": 130, "MerkleReply": 131, "ObjectRequest": 132, "ObjectCopies": 133,
-        "ClientObjects": 188, "ClientWrite": 190, "ClientResult": 191}
+CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 33,
+           "ClientSubscribe": 147, "ClientAck": 149}
+BULK = {"MerkleRequest": 188, "MerkleReply": 189, "ObjectRequest": 190, "ObjectCopies": 191,
+        "ClientObjects": 148, "RpcRequest": 35, "RpcReply": 36}
 KINDS = CONTROL | BULK
 TABLES = {kind: table for table, kind in KINDS.items()}
 
@@ -89,10 +89,11 @@ class Link:
         require(hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")), "wrong proof: compare the secrets")
         self.incoming = Gmac(mac(b"phoenix acceptor records"))
 
-        self.send("Welcome", software="peer.py", frameBytesMax=FRAME_BYTES_MAX, windowBytes=2 * FRAME_BYTES_MAX,
-                  typeIds=sorted(type_ids))
+        limits = schema.LimitsT()
+        limits.frameBytesMax = FRAME_BYTES_MAX
+        self.send("Welcome", software="peer.py", frames=limits, windowBytes=2 * FRAME_BYTES_MAX, typeIds=sorted(type_ids))
         self.welcome = decode("Welcome", self._expect("Welcome"))
-        self.frame_bytes_max = self.welcome.frameBytesMax
+        self.frame_bytes_max = self.welcome.frames.frameBytesMax
 
     def close(self):
         self.input.close()

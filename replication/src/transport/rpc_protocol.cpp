@@ -17,11 +17,11 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
               static_cast<int>(outcome::unknown) == static_cast<int>(codec::rpc_outcome::unknown));
 
 /// The errors that a reply can name, by their numbers on the wire. The first one stands for all others.
-[[nodiscard]] std::array<std::error_code, 13> rpc_errors() noexcept {
-    return {errc::handler_failed,       errc::unknown_method, errc::refused,       errc::overloaded,
-            errc::invalid_request,      errc::limit_exceeded, errc::unavailable,   errc::stopping,
-            net::errc::timed_out,       errc::conflict,       errc::level_not_met, errc::not_ready,
-            crdt::errc::unknown_members};
+[[nodiscard]] std::array<std::error_code, 14> rpc_errors() noexcept {
+    return {errc::handler_failed,        errc::unknown_method, errc::refused,       errc::overloaded,
+            errc::invalid_request,       errc::limit_exceeded, errc::unavailable,   errc::stopping,
+            net::errc::timed_out,        errc::conflict,       errc::level_not_met, errc::not_ready,
+            crdt::errc::unknown_members, errc::interrupted};
 }
 
 [[nodiscard]] codec::rpc_reply rpc_reply_of(std::uint64_t number, const result<>& status) {
@@ -37,6 +37,17 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
         errc::overloaded,
         fmt::format("expected at most {} unanswered calls of '{}' on one link: wait for a reply", calls_max,
                     method));
+}
+
+/// Returns the kind of a peer, and its name in error messages.
+[[nodiscard]] std::pair<rpc_callers, std::string_view> kind_of_caller(node_id node) noexcept {
+    if (node == codec::client_node) {
+        return {rpc_callers::clients, "clients"};
+    }
+    if (node == codec::admin_node) {
+        return {rpc_callers::admin_clients, "admin clients"};
+    }
+    return {rpc_callers::members, "members"};
 }
 
 [[nodiscard]] std::string unsendable(std::string_view what, const std::system_error& error) {
@@ -87,8 +98,12 @@ rpc_protocol::rpc_protocol(node_id self, const codec::limits& frames) : frames_(
 
 // --- The caller.
 
+std::size_t rpc_protocol::open_calls(link_id link, const wire_method& method) const {
+    return links_.at(link).sent.count(method.name);
+}
+
 bool rpc_protocol::has_room(link_id link, const wire_method& method) const {
-    return link == own_link || links_.at(link).sent.count(method.name) < method.calls_max;
+    return link == own_link || open_calls(link, method) < method.calls_max;
 }
 
 call_id rpc_protocol::send_request(link_id link, const wire_method& method, const encoder& body,
@@ -162,8 +177,8 @@ void rpc_protocol::receive_reply(link_id link, const codec::rpc_reply& message) 
 
 subscription rpc_protocol::add_method(const wire_method& method, request_handler handler) {
     std::erase_if(methods_, [](const auto& each) { return each.second.expired(); });
-    auto added = std::make_shared<served_method>(
-        served_method{method.calls_max, method.is_for_admin, std::move(handler)});
+    auto added =
+        std::make_shared<served_method>(served_method{method.calls_max, method.callers, std::move(handler)});
     if (!methods_.emplace(method.name, added).second) {
         throw_error(errc::invalid_options,
                     fmt::format("serving '{}': expected a method without a handler", method.name));
@@ -180,16 +195,15 @@ void rpc_protocol::receive_request(link_id link, codec::lane lane, const codec::
     from.received.add(request.id, {request.method, lane, nullptr});
 
     const call_id id{link, request.id};
+    const auto [caller, caller_name] = kind_of_caller(from.peer.node);
     const auto found = methods_.find(request.method);
     const std::shared_ptr<served_method> method = found != methods_.end() ? found->second.lock() : nullptr;
     if (method == nullptr) {
         fail(id, result<>::rejected(errc::unknown_method, fmt::format("node {} does not serve '{}'",
                                                                       node_at(own_link), request.method)));
-    } else if (method->is_for_admin != codec::is_admin_client(from.peer.node)) {
-        fail(id,
-             result<>::rejected(errc::refused, fmt::format("only {} may call '{}'",
-                                                           method->is_for_admin ? "admin clients" : "members",
-                                                           request.method)));
+    } else if ((method->callers | caller) != method->callers) {
+        fail(id, result<>::rejected(errc::refused,
+                                    fmt::format("{} may not call '{}'", caller_name, request.method)));
     } else if (link != own_link && from.received.count(request.method) > method->calls_max) {
         fail(id, too_many_calls(request.method, method->calls_max));
     } else {

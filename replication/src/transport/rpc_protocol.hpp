@@ -31,12 +31,19 @@ namespace phoenix::replication {
 /// Stands for this node as the caller or the receiver of a call. It is always up, and has no limit on calls.
 inline constexpr link_id own_link{~std::uint64_t{0}};
 
+/// A set of the kinds of peers, such as `rpc_callers::members | rpc_callers::clients`.
+enum class rpc_callers : std::uint8_t { members = 1, clients = 2, admin_clients = 4 };
+
+[[nodiscard]] constexpr rpc_callers operator|(rpc_callers one, rpc_callers other) noexcept {
+    return static_cast<rpc_callers>(static_cast<unsigned>(one) | static_cast<unsigned>(other));
+}
+
 struct wire_method {
     std::string_view name;
     /// Limit on the unanswered calls of this method on one link. The caller and the receiver each enforce their own.
     std::size_t calls_max = 256;
-    /// If true, only admin clients may call the method; otherwise, only members.
-    bool is_for_admin = false;
+    /// The peers that may call the method. All others get errc::refused.
+    rpc_callers callers = rpc_callers::members;
     /// The lane of the method's calls. The receiver answers in the lane of the request.
     codec::lane lane = codec::lane::bulk;
 };
@@ -72,13 +79,14 @@ public:
         return link == own_link ? local_frames_ : frames_;
     }
 
-    /// Sends a frame of another protocol that must keep its place among the requests and replies of its lane.
-    void send(link_id link, codec::frame frame);
+    /// For a client, which learns the limits from each member that it connects to.
+    void set_limits(const codec::limits& frames) noexcept { frames_ = frames; }
 
     // --- The caller. The link must be up, except for cancel().
 
     /// Sends a request. Calls `callback(result<Reply>)` once, perhaps before it returns, unless the call is cancelled.
-    /// The callback must not throw. A malformed reply has the outcome `unknown`, and closes the link.
+    /// A malformed reply has the outcome `unknown`, and closes the link. The callback may throw only to refuse the
+    /// message of a peer's reply, which closes the link too.
     template <class Reply, class Request, class Callback>
     call_id start(link_id link, const wire_method& method, const Request& request, net::nanoseconds timeout,
                   Callback callback) {
@@ -100,6 +108,9 @@ public:
 
     /// Drops the callback of a call, and tells the receiver. Does nothing if the call has ended.
     void cancel(call_id id) noexcept;
+
+    /// Returns the number of requests of this method that the peer has not answered.
+    [[nodiscard]] std::size_t open_calls(link_id link, const wire_method& method) const;
 
     /// False if start() would fail with errc::overloaded.
     [[nodiscard]] bool has_room(link_id link, const wire_method& method) const;
@@ -128,6 +139,10 @@ public:
     /// Like reply(), for the outcomes `rejected` and `unknown`.
     void fail(call_id id, const result<>& status) { send_reply(id, status, nullptr); }
 
+    /// Keeps a call open until the handler answers it, even if it is cancelled. Otherwise, a caller that cancels its
+    /// calls could make the handler hold more of them than wire_method::calls_max.
+    void ignore_cancel(call_id id) { on_cancel(id, nullptr, true); }
+
     /// Sets the function that frees a call's resources if the call is cancelled or its link closes. The function must
     /// not throw, and is dropped with the reply. If `replies_later`, a cancelled call stays open until the handler
     /// answers it. So it keeps its id, and counts towards wire_method::calls_max. Does nothing if the call has ended.
@@ -154,7 +169,7 @@ private:
 
     struct served_method {
         std::size_t calls_max;
-        bool is_for_admin;
+        rpc_callers callers;
         request_handler handler;
     };
 
@@ -200,8 +215,9 @@ private:
     void receive_request(link_id link, codec::lane lane, const codec::rpc_request& request);
     void receive_reply(link_id link, const codec::rpc_reply& message);
     void receive_cancel(call_id id);
+    void send(link_id link, codec::frame frame);
 
-    const codec::limits frames_;
+    codec::limits frames_;
     codec::limits local_frames_ = frames_;
     std::map<link_id, link_state> links_;
     std::map<std::string, std::weak_ptr<served_method>> methods_;
