@@ -196,7 +196,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         has_proved_ = true;
         answers.push_back(proof_of(side::acceptor));
     }
-    answers.push_back(codec::encode(welcome(), options_.frames));
+    answers.push_back(codec::encode(welcome(), options_.welcome_limits()));
     return answers;
 }
 
@@ -208,7 +208,7 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 }
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
-    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.frames);
+    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.welcome_limits());
     check_formats(theirs);
     check_admission(theirs);
     peer_.software = std::move(theirs.software);

@@ -29,6 +29,7 @@
 
 #include "transport/authenticated_transport.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -71,6 +72,14 @@ struct handshake_options {
 
     /// Throws errc::invalid_options with the name of the invalid field, as a field of `owner`.
     void validate(const char* owner = "handshake_options") const;
+
+    /// A `welcome` may always have the default size. Otherwise, a node with small frames could neither list its types,
+    /// nor read that the limits of its peer differ.
+    [[nodiscard]] codec::limits welcome_limits() const noexcept {
+        codec::limits raised = frames;
+        raised.frame_bytes_max = std::max(frames.frame_bytes_max, codec::limits().frame_bytes_max);
+        return raised;
+    }
 };
 
 /// The other side of a session, as it describes itself.

@@ -219,7 +219,7 @@ BOOST_FIXTURE_TEST_CASE(a_directory_from_higher_limits_loads_and_replicates_or_i
             restart(each);
         }
     };
-    restart_all({.frame_bytes_max = 1280, .entries_max = 4, .key_bytes_max = 100, .object_bytes_max = 1024});
+    restart_all({.frame_bytes_max = 1024, .entries_max = 4, .key_bytes_max = 100, .object_bytes_max = 1024});
     heal();
     settle();
     BOOST_TEST(at(2)->open<texts>(std::string(100, 'k'))->contains(fitting));
