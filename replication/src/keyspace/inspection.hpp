@@ -19,9 +19,9 @@ namespace phoenix::replication::shard_inspection {
 using position = std::pair<std::string, std::uint32_t>;
 
 /// Selects the first loaded replica at or after a position. Returns its position; the name is empty if there is none.
-inline constexpr wire_method select_method{"phoenix.keyspace.select", 1, true};
+inline constexpr wire_method select_method{"phoenix.keyspace.select", 1, rpc_callers::admin_clients};
 /// Passes a request of admin_link.hpp to the selected copy, and returns the answer.
-inline constexpr wire_method ask_method{"phoenix.keyspace.inspect", 1, true};
+inline constexpr wire_method ask_method{"phoenix.keyspace.inspect", 1, rpc_callers::admin_clients};
 
 /// An upper bound for the difference between the payload sizes of a reply and of the frame that it encloses.
 inline constexpr std::uint32_t overhead_bytes = codec::rpc_reply::overhead_bytes + 64;

@@ -39,6 +39,17 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
                     method));
 }
 
+/// Returns the kind of a peer, and its name in error messages.
+[[nodiscard]] std::pair<rpc_callers, std::string_view> kind_of_caller(node_id node) noexcept {
+    if (node == codec::client_node) {
+        return {rpc_callers::clients, "clients"};
+    }
+    if (node == codec::admin_node) {
+        return {rpc_callers::admin_clients, "admin clients"};
+    }
+    return {rpc_callers::members, "members"};
+}
+
 [[nodiscard]] std::string unsendable(std::string_view what, const std::system_error& error) {
     return fmt::format("the {} exceeds frames.frame_bytes_max or another limit of its link: {}", what,
                        error.what());
@@ -162,8 +173,8 @@ void rpc_protocol::receive_reply(link_id link, const codec::rpc_reply& message) 
 
 subscription rpc_protocol::add_method(const wire_method& method, request_handler handler) {
     std::erase_if(methods_, [](const auto& each) { return each.second.expired(); });
-    auto added = std::make_shared<served_method>(
-        served_method{method.calls_max, method.is_for_admin, std::move(handler)});
+    auto added =
+        std::make_shared<served_method>(served_method{method.calls_max, method.callers, std::move(handler)});
     if (!methods_.emplace(method.name, added).second) {
         throw_error(errc::invalid_options,
                     fmt::format("serving '{}': expected a method without a handler", method.name));
@@ -180,16 +191,15 @@ void rpc_protocol::receive_request(link_id link, codec::lane lane, const codec::
     from.received.add(request.id, {request.method, lane, nullptr});
 
     const call_id id{link, request.id};
+    const auto [caller, caller_name] = kind_of_caller(from.peer.node);
     const auto found = methods_.find(request.method);
     const std::shared_ptr<served_method> method = found != methods_.end() ? found->second.lock() : nullptr;
     if (method == nullptr) {
         fail(id, result<>::rejected(errc::unknown_method, fmt::format("node {} does not serve '{}'",
                                                                       node_at(own_link), request.method)));
-    } else if (method->is_for_admin != codec::is_admin_client(from.peer.node)) {
-        fail(id,
-             result<>::rejected(errc::refused, fmt::format("only {} may call '{}'",
-                                                           method->is_for_admin ? "admin clients" : "members",
-                                                           request.method)));
+    } else if ((method->callers | caller) != method->callers) {
+        fail(id, result<>::rejected(errc::refused,
+                                    fmt::format("{} may not call '{}'", caller_name, request.method)));
     } else if (link != own_link && from.received.count(request.method) > method->calls_max) {
         fail(id, too_many_calls(request.method, method->calls_max));
     } else {

@@ -31,12 +31,19 @@ namespace phoenix::replication {
 /// Stands for this node as the caller or the receiver of a call. It is always up, and has no limit on calls.
 inline constexpr link_id own_link{~std::uint64_t{0}};
 
+/// A set of the kinds of peers, such as `rpc_callers::members | rpc_callers::clients`.
+enum class rpc_callers : std::uint8_t { members = 1, clients = 2, admin_clients = 4 };
+
+[[nodiscard]] constexpr rpc_callers operator|(rpc_callers one, rpc_callers other) noexcept {
+    return static_cast<rpc_callers>(static_cast<unsigned>(one) | static_cast<unsigned>(other));
+}
+
 struct wire_method {
     std::string_view name;
     /// Limit on the unanswered calls of this method on one link. The caller and the receiver each enforce their own.
     std::size_t calls_max = 256;
-    /// If true, only admin clients may call the method; otherwise, only members.
-    bool is_for_admin = false;
+    /// The peers that may call the method. All others get errc::refused.
+    rpc_callers callers = rpc_callers::members;
     /// The lane of the method's calls. The receiver answers in the lane of the request.
     codec::lane lane = codec::lane::bulk;
 };
@@ -71,6 +78,9 @@ public:
     [[nodiscard]] const codec::limits& limits_for(link_id link) const noexcept {
         return link == own_link ? local_frames_ : frames_;
     }
+
+    /// For a client, which learns the limits from each member that it connects to.
+    void set_limits(const codec::limits& frames) noexcept { frames_ = frames; }
 
     /// Sends a frame of another protocol that must keep its place among the requests and replies of its lane.
     void send(link_id link, codec::frame frame);
@@ -154,7 +164,7 @@ private:
 
     struct served_method {
         std::size_t calls_max;
-        bool is_for_admin;
+        rpc_callers callers;
         request_handler handler;
     };
 
@@ -201,7 +211,7 @@ private:
     void receive_reply(link_id link, const codec::rpc_reply& message);
     void receive_cancel(call_id id);
 
-    const codec::limits frames_;
+    codec::limits frames_;
     codec::limits local_frames_ = frames_;
     std::map<link_id, link_state> links_;
     std::map<std::string, std::weak_ptr<served_method>> methods_;

@@ -216,9 +216,25 @@ BOOST_FIXTURE_TEST_CASE(values_of_the_wrong_size_or_type_fail_only_their_call, r
 BOOST_FIXTURE_TEST_CASE(admin_clients_and_members_cannot_call_the_methods_of_each_other, rpc_lab) {
     const subscription for_members = serve(one, 0s);
     BOOST_TEST(failed(await(one, call_as_admin(&one)), outcome::rejected, errc::refused));
-    const subscription for_admin = two->rpc().service()->serve<codec::rpc_value>(
-        {.name = "echo", .is_for_admin = true}, [](const rpc_call&, const codec::rpc_value&) {});
+    const subscription for_admin =
+        two->rpc().service()->serve<codec::rpc_value>({.name = "echo", .callers = rpc_callers::admin_clients},
+                                                      [](const rpc_call&, const codec::rpc_value&) {});
     BOOST_TEST(failed(call(2), outcome::rejected, errc::refused));
+}
+
+BOOST_AUTO_TEST_CASE(a_method_serves_exactly_its_set_of_callers) {
+    rpc_protocol calls(1, {});
+    std::vector<node_id> served;
+    const subscription serving = calls.serve<codec::rpc_value>(
+        {.name = "echo", .callers = rpc_callers::members | rpc_callers::admin_clients},
+        [&](const rpc_call& call, const auto&) { served.push_back(call.caller); });
+    const codec::rpc_request request{1, "echo", 1s, codec::encode(codec::rpc_value{})};
+    for (const std::uint64_t peer : {std::uint64_t{2}, codec::client_node, codec::admin_node}) {
+        const link_id link{peer - 1};
+        calls.link_up({}, link, {.replica = {node_id(peer), 1}});
+        calls.receive({}, link, codec::encode(request));
+    }
+    BOOST_TEST((served == std::vector{node_id(2), node_id(codec::admin_node)}));
 }
 
 BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) {

@@ -64,7 +64,7 @@ void conflict_server::serve(rpc& calls) {
                       answer(call.id, std::move(request), bytes_max - codec::rpc_reply::overhead_bytes));
     };
     serving_ = calls_->serve<codec::conflict_request>(
-        {.name = conflicts_method, .calls_max = 1, .is_for_admin = true}, accept);
+        {.name = conflicts_method, .calls_max = 1, .callers = rpc_callers::admin_clients}, accept);
 }
 
 net::task<> conflict_server::answer(call_id call, codec::conflict_request request, std::size_t bytes_max) {

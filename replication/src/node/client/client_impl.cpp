@@ -84,6 +84,7 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
       session_options_(client_session_options(options_)), identity_(handshake_of(options_, types_)),
       credentials_(credentials_of(identity_)),
       handshaker_(owner, identity_, session_options_, *this, counters_, credentials_.get()),
+      calls_(owner, identity_.self.node, identity_.frames),
       copy_(types_,
             [this](object_store& complete) {
                 complete.set_wall_clock([this] { return cluster_time(); });
@@ -94,6 +95,7 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
     // The incarnation stays the same, so that a new link replaces one whose end the member has not noticed.
     owner.random_bytes(std::as_writable_bytes(std::span(&identity_.self.incarnation, 1)));
     identity_.self.incarnation |= 1U;
+    calls_.set_host([this] { send_calls(); });
 }
 
 client_impl::~client_impl() {
@@ -176,6 +178,8 @@ net::task<> client_impl::run_link(net::endpoint address) {
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
     frames_ = link.peer().frames;
+    calls_.set_limits(frames_);
+    calls_.link_up(loop_.now(), member_link, {.replica = link.peer().replica});
     received_frames_ = 0;
     link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
     const codec::client_subscribe wanted{options_.whole_states, options_.keyspace, options_.keys,
@@ -211,8 +215,17 @@ std::vector<codec::data_format> client_impl::offered_formats() const {
     return formats;
 }
 
+void client_impl::send_calls() {
+    protocol_output out;
+    calls_.tick(loop_.now(), out);
+    for (protocol_output::outgoing& each : out.frames) {
+        link_->send(std::move(each.frame));
+    }
+}
+
 void client_impl::end_link() noexcept {
     link_ = nullptr;
+    calls_.link_down(loop_.now(), member_link);
     for (const auto& [number, sent] : writes_) {
         sent->ended.set();
     }
@@ -234,6 +247,8 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
         receive_objects(codec::decode<codec::client_objects>(frame, frames_));
     } else if (kind == codec::client_result::kind) {
         receive_result(codec::decode<codec::client_result>(frame, frames_));
+    } else if (std::ranges::count(calls_.kinds(), kind) > 0) {
+        calls_.receive(loop_.now(), member_link, frame);
     } else if (is_answer && repair_ != nullptr) {
         repair_->receive(frame);
         answered_.set();

@@ -13,6 +13,7 @@
 #include "shard/notifier.hpp"
 #include "transport/handshaker.hpp"
 #include "transport/link_credentials.hpp"
+#include "transport/rpc_service.hpp"
 #include "transport/session.hpp"
 
 #include <cstdint>
@@ -55,6 +56,9 @@ public:
 private:
     enum class phase : std::uint8_t { created, running, ended };
 
+    /// The present link, as `calls_` knows it. It is up while `link_` is set.
+    static constexpr link_id member_link{1};
+
     struct pending_write {
         /// Emptied when it is sent.
         codec::client_write message;
@@ -78,6 +82,8 @@ private:
     [[nodiscard]] net::task<> repair_at_intervals();
     [[nodiscard]] net::task<> compare();
     [[nodiscard]] net::task<> tidy_copy();
+    /// Passes the output of `calls_` to the link.
+    void send_calls();
     void end_link() noexcept;
     /// Sets `unknown_types_` for the present link, and logs them.
     void record_unknown_types();
@@ -111,6 +117,7 @@ private:
     const std::unique_ptr<link_credentials> credentials_;
     mesh_counters counters_;
     handshaker handshaker_;
+    rpc_service calls_;
     client_copy copy_;
     /// The types that the sender of the last complete copy does not know.
     std::vector<const object_type*> unknown_types_;
