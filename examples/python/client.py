@@ -9,7 +9,7 @@ from contextlib import suppress
 from itertools import count, pairwise
 
 from crdts import ENCODING_VERSION, Reader, varint
-from link import Link, decode, require
+from link import Link, decode, encode, require
 from merkle import MerkleTree, first_u64, type_id
 
 APPLY, REMOVE, EXPIRE, PERSIST = range(4)  # the actions of client_write
@@ -131,10 +131,15 @@ class Client:
             if self.overtaken is not None:
                 self.overtaken.add(name)
 
+    def _call(self, method, request_table, reply_table, **fields):
+        self.link.send("RpcRequest", id=next(self.requests), method=method, body=encode(request_table, fields))
+        reply = self._wait_for("RpcReply")
+        require(reply.outcome == 0, f"the member has refused {method}: {reply.reason.decode(errors='replace')}")
+        return decode(reply_table, bytes(reply.body))
+
     def _ask(self, query, bits, prefix, **fields):
-        self.link.send("MerkleRequest", request=next(self.requests), query=query, bits=bits, prefixes=[prefix],
-                       **fields)
-        return self._wait_for("MerkleReply")
+        return self._call("phoenix.merkle", "MerkleRequest", "MerkleReply", query=query, bits=bits, prefixes=[prefix],
+                          **fields)
 
     def _descend(self, bits, prefix):
         """Yields the names of the objects that differ in a subtree."""
@@ -156,9 +161,7 @@ class Client:
         """Replaces an object by the member's copy. Returns False if the object has arrived by itself meanwhile."""
         state = b""
         while True:
-            self.link.send("ObjectRequest", request=next(self.requests), names=[name], digestEnds=[0],
-                           offset=len(state))
-            copy = self._wait_for("ObjectCopies")
+            copy = self._call("phoenix.objects", "ObjectRequest", "ObjectCopies", names=[name], offset=len(state))
             state = state[:copy.offset] + bytes(copy.states)
             if len(state) >= copy.total:
                 break

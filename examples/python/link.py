@@ -23,8 +23,7 @@ TIMEOUT_SECONDS = 10
 # The kinds of frames on each lane, by the names of their tables.
 CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 129,
            "ClientSubscribe": 187, "ClientAck": 189}
-BULK = {"MerkleRequest": 130, "MerkleReply": 131, "ObjectRequest": 132, "ObjectCopies": 133,
-        "ClientObjects": 188, "ClientWrite": 190, "ClientResult": 191}
+BULK = {"RpcRequest": 163, "RpcReply": 164, "ClientObjects": 188, "ClientWrite": 190, "ClientResult": 191}
 KINDS = CONTROL | BULK
 TABLES = {kind: table for table, kind in KINDS.items()}
 

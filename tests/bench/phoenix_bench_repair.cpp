@@ -4,9 +4,11 @@
 //   phoenix_bench_repair [--cpu N] [--keys N]
 //
 // Half of the differing keys are missing on one side, and half have different values. The indexes of both methods are
-// built before the measurement. Byte counts include frame headers, but not TCP headers. Range-based reconciliation
-// finds only hashes of keys and values. The nodes would then have to exchange the keys, which is not measured.
+// built before the measurement. Byte counts include frame headers and the envelopes of calls, but not TCP headers.
+// Range-based reconciliation finds only hashes of keys and values. The nodes would then have to exchange the keys,
+// which is not measured.
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
@@ -14,6 +16,7 @@
 #include "shard/delta/replicator.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"
+#include "shard/repair/repair_methods.hpp"
 #include "shard/repair/state_index.hpp"
 
 #include <array>
@@ -22,6 +25,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -69,27 +73,53 @@ struct cost {
     std::size_t found = 0;
 };
 
-template <class Message>
-Message send(const Message& message, cost& total) {
-    const codec::frame sent = encode(message, {});
-    total.bytes += static_cast<double>(sent.bytes().size());
-    return codec::decode<Message>(sent.payload(), {});
-}
+/// The peer of a search.
+class answering_side final : public replication::repair_host {
+public:
+    answering_side(const replication::state_index& index, cost& total) : index_(index), total_(total) {}
 
-cost find_differences(replication::state_index& ours, replication::state_index& theirs) {
+    [[nodiscard]] net::task<codec::merkle_reply> answer(const codec::merkle_request& request) {
+        const std::string method(replication::merkle_method.name);
+        const std::uint64_t id = ++calls_;
+        ++total_.round_trips;
+        const auto received =
+            send<codec::merkle_request>(codec::rpc_request{id, method, {}, encode(request)});
+        const std::function<bool(const replication::difference&)> accept_all = [](const auto&) {
+            return true;
+        };
+        const codec::merkle_reply reply =
+            co_await replication::compare_ranges(&index_, this, received, accept_all);
+        co_return send<codec::merkle_reply>(
+            codec::rpc_reply{.id = id, .body = encode(reply), .method = method});
+    }
+
+    [[nodiscard]] net::task<> pause(net::nanoseconds /*time*/) override { co_return; }
+
+    [[nodiscard]] std::uint64_t last_settled() const noexcept override { return 0; }
+
+private:
+    template <class Body, class Envelope>
+    [[nodiscard]] Body send(const Envelope& envelope) {
+        const codec::frame sent = encode(envelope);
+        total_.bytes += static_cast<double>(sent.bytes().size());
+        return codec::decode<Body>(codec::decode<Envelope>(sent.payload(), {}).body, {});
+    }
+
+    const replication::state_index& index_;
+    cost& total_;
+    std::uint64_t calls_ = 0;
+};
+
+cost find_by_descent(replication::state_index& ours, replication::state_index& theirs) {
     (void)ours.update();
     (void)theirs.update();
     cost total;
+    net::loop here;
+    answering_side peer(theirs, total);
     const double from = processor_time_ns();
-    replication::difference_search search(ours);
-    replication::difference_server answers(theirs);
-    while (const auto question = search.ask({})) {
-        ++total.round_trips;
-        answers.begin(send(*question, total));
-        while (!answers.work()) {
-        }
-        total.found += search.take(send(answers.finish(), total)).size();
-    }
+    here.run(replication::find_differences(&ours, {codec::limits().frame_bytes_max},
+                                           std::bind_front(&answering_side::answer, &peer),
+                                           [&total](replication::field_element) { ++total.found; }));
     total.cpu_us = (processor_time_ns() - from) / 1000;
     return total;
 }
@@ -132,8 +162,8 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
             ours.write(std::to_string(number * 7919 % keys));
         }
     }
-    const cost found = find_differences(ours.index, theirs.index);
-    const cost by_tree = find_differences(ours.tree_alone, theirs.tree_alone);
+    const cost found = find_by_descent(ours.index, theirs.index);
+    const cost by_tree = find_by_descent(ours.tree_alone, theirs.tree_alone);
     const cost by_ranges = find_by_ranges(ours, theirs);
     // If an object has a different value on each side, range-based reconciliation counts two differences.
     if (found.found != differing || by_tree.found != differing || by_ranges.found < differing) {

@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(a_batch_trace_needs_a_batch_number_and_ids_and_fits_into_th
 }
 
 BOOST_AUTO_TEST_CASE(a_request_for_objects_must_name_at_least_one) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.request = 1, .offset = 1}),
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.offset = 1}),
                     "object_request.names: expected at least one name"));
 }
 

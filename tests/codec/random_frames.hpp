@@ -248,6 +248,11 @@ inline void mend(presence_page& message, random_frames& from) {
     }
 }
 
+inline void mend(merkle_end& message, random_frames& /*from*/) {
+    message.bits %= 61;
+    message.prefix %= std::uint64_t{1} << message.bits;
+}
+
 inline void mend(object_request& message, random_frames& from) {
     message.names = from.some_names();
 }
@@ -312,12 +317,11 @@ template <class Message>
 
 template <>
 inline merkle_request some(random_frames& from) {
-    merkle_request made{from.number(), static_cast<merkle_query>(from.below(4))};
+    merkle_request made{static_cast<merkle_query>(from.below(3))};
     const bool wants_children = made.query == merkle_query::children;
     made.bits = static_cast<std::uint8_t>(wants_children ? 4 + 4 * from.below(14) : 3 + from.below(58));
     made.hash_bytes = static_cast<std::uint8_t>(wants_children ? 1 + from.below(32) : 0);
-    for (std::uint64_t prefix = from.below(4); prefix < 8;
-         prefix += made.query == merkle_query::end ? 8 : 1 + from.below(4)) {
+    for (std::uint64_t prefix = from.below(4); prefix < 8; prefix += 1 + from.below(4)) {
         made.prefixes.push_back(prefix);
         if (made.query == merkle_query::sketch) {
             made.capacities.push_back(static_cast<std::uint8_t>(from.below(21)));

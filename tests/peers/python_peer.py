@@ -178,9 +178,10 @@ def expect_repair(client, count, what):
         repaired = client.repair()
     expect(repaired == count, f"{what}: expected {count} repaired objects, found {repaired}")
     expect_equal_roots(client)
-    requests = [link.decode(*frame) for frame in frames if frame[0] == "MerkleRequest"]
+    calls = [link.decode(*frame) for frame in frames if frame[0] == "RpcRequest"]
+    requests = [link.decode("MerkleRequest", bytes(call.body)) for call in calls if call.method == b"phoenix.merkle"]
     size = sum(40 + len(payload) + -len(payload) % 8 for table, payload in frames
-               if table.startswith(("State", "Merkle", "Object")))
+               if table.startswith(("State", "Rpc")))
     judge.say(f"{what}: {len(requests)} Merkle requests, {size} bytes")
     return [(request.query, request.bits) for request in requests], size
 
@@ -189,7 +190,7 @@ def a_repair_does_not_undo_a_later_change(port):
     with connect(port) as client:
         def wait_and_write(table, original=client._wait_for):
             message = original(table)
-            if table == "ObjectCopies":
+            if table == "RpcReply" and message.method == b"phoenix.objects":
                 client.update(Counter, b"hits", "increment", 1)
             return message
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 import judge
 import python_example  # noqa: F401
 from judge import expect
-from link import Link, schema
+from link import Link, decode, encode, schema
 from merkle import MerkleTree, type_id
 from peers.processes import HOST, Cluster
 from redis_value import RedisValue
@@ -55,7 +55,7 @@ def run(given, random):
             for number in range(given.rounds):
                 fetchers.append(connect("StateDigest"))
                 wait_for(fetchers[-1], "StateDigest")
-                fetchers[-1].send("ObjectRequest", request=1, names=[name], digestEnds=[0])
+                fetchers[-1].send("RpcRequest", method="phoenix.objects", body=encode("ObjectRequest", {"names": [name]}))
                 wait_for(connect("ClientSubscribe"), "ClientObjects")
                 redis("SADD", "large", number)
         copies = (peer.status()["memory"]["used"] - before) / (MEMBERS * MEMBER_BYTES)
@@ -74,7 +74,8 @@ def run(given, random):
         while not read_frame():
             expect(sizes.count(0) < 30, "expected objects at a client that reads, found only heartbeats")
         expect(sum(sizes) > MEMBERS * MEMBER_BYTES, f"expected the large key in the copy, found {sum(sizes)} bytes")
-        wait_for(fetchers[-1], "ObjectCopies")
+        reply = decode("RpcReply", wait_for(fetchers[-1], "RpcReply"))
+        expect(reply.outcome == 0, f"expected a part of the large key, found the error {reply.reason}")
 
 
 if __name__ == "__main__":

@@ -84,8 +84,7 @@ void check_merkle_ranges(const merkle_request& message) {
     if (message.prefixes.empty()) [[unlikely]] {
         refuse("merkle_request.prefixes", "at least one prefix, which is 0 for the root", "none");
     }
-    require_at_most("merkle_request.prefixes in number",
-                    message.query == merkle_query::end ? 1 : merkle_ranges_max, message.prefixes.size());
+    require_at_most("merkle_request.prefixes in number", merkle_ranges_max, message.prefixes.size());
     require_ascending("merkle_request.prefixes", message.prefixes);
     require_at_most("merkle_request.prefixes", (std::uint64_t{1} << message.bits) - 1,
                     message.prefixes.back());
@@ -105,7 +104,8 @@ void check(const hello& message, const limits& /*bounds*/) {
 void check(const welcome& message, const limits& /*bounds*/) {
     require_at_least("welcome.frame_bytes_max", 1024, message.frames.frame_bytes_max);
     if (message.window_bytes < message.frames.frame_bytes_max) {
-        refuse("welcome.window_bytes", fmt::format("frame_bytes_max ({}) or more", message.frames.frame_bytes_max),
+        refuse("welcome.window_bytes",
+               fmt::format("frame_bytes_max ({}) or more", message.frames.frame_bytes_max),
                message.window_bytes);
     }
     std::string_view previous;
@@ -196,12 +196,19 @@ void check(const merkle_reply& message, const limits& /*bounds*/) {
     check_names("merkle_reply.names", message.names);
 }
 
+void check(const merkle_end& message, const limits& /*bounds*/) {
+    require_at_most("merkle_end.bits", 60, message.bits);
+    require_at_most("merkle_end.prefix", (std::uint64_t{1} << message.bits) - 1, message.prefix);
+}
+
 void check(const object_request& message, const limits& /*bounds*/) {
     if (message.names.empty()) {
         refuse("object_request.names", "at least one name", "none");
     }
     check_names("object_request.names", message.names);
-    require_rows("object_request.digest_ends", message.names.size(), message.digests.size());
+    if (!message.digests.empty()) {
+        require_rows("object_request.digest_ends", message.names.size(), message.digests.size());
+    }
 }
 
 void check(const object_copies& message, const limits& /*bounds*/) {

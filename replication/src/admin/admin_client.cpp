@@ -101,8 +101,7 @@ net::task<> admin_client::connect(net::endpoint where) {
 
 net::task<result<codec::rpc_body>> admin_client::call(std::string_view method, codec::rpc_body body) {
     // The node needs no timeout: the end of the connection cancels the call.
-    const codec::rpc_request request{++connection_->last_call, std::string(method), net::nanoseconds::max(),
-                                     std::move(body)};
+    const codec::rpc_request request{++connection_->last_call, std::string(method), {}, std::move(body)};
     codec::frame question;
     try {
         question = codec::encode(request, limits(), codec::lane::bulk);

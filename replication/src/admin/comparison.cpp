@@ -8,12 +8,15 @@
 #include <phoenix/replication/merkle_tree.hpp>
 
 #include "keyspace/inspection.hpp"
+#include "shard/repair/difference_search.hpp"
+#include "shard/repair/object_download.hpp"
+#include "shard/repair/repair_methods.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -29,21 +32,12 @@ namespace {
 /// A range is not split further if ranges of its size hold fewer than this many objects on average.
 constexpr std::uint64_t objects_a_range = 8;
 
-struct object_state {
-    std::uint64_t type = 0;
-    std::string key;
-    std::vector<std::byte> state;
-    /// 0 if the node does not have the object.
-    std::uint64_t hash = 0;
-};
-
 /// Sends queries to one of the two nodes. The *name* of an object is a hash of its type and key.
 class source {
 public:
     using names = std::set<std::uint64_t>;
-    using objects = std::map<std::uint64_t, object_state>;
+    using objects = std::map<std::uint64_t, codec::object_copy>;
 
-    static constexpr std::uint8_t hash_bytes = 8;
     static constexpr std::size_t names_a_request = 128;
 
     explicit source(admin_client& node) noexcept : node_(node) {}
@@ -89,49 +83,31 @@ public:
         co_return codec::decode<codec::state_digest>(answer.payload(), node_.limits());
     }
 
-    /// The number of subtrees whose hashes or names surely fit into one reply.
-    [[nodiscard]] std::size_t subtrees_max() const noexcept {
-        return std::min<std::size_t>(node_.limits().frame_bytes_max / 512, codec::merkle_ranges_max);
-    }
+    [[nodiscard]] std::uint32_t frame_bytes_max() const noexcept { return node_.limits().frame_bytes_max; }
 
-    [[nodiscard]] net::task<codec::merkle_reply> ask(const codec::merkle_request* request) {
-        const codec::frame sent = codec::encode(*request, node_.limits());
-        const codec::frame received = co_await exchange(sent, codec::frame_kind::merkle_reply);
-        auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
-        const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
-        if (reply.hashes.size() != expected) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("comparing two nodes: expected {} bytes of hashes, found {}", expected,
-                                    reply.hashes.size()));
-        }
-        co_return reply;
+    template <class Reply, class Request>
+    [[nodiscard]] net::task<Reply> call(wire_method method, const Request& request) {
+        const codec::limits& bounds = node_.limits();
+        // One call is open at a time, so all can have the same id.
+        const codec::rpc_request sent{0, std::string(method.name), {}, codec::encode(request, bounds)};
+        const codec::frame question = codec::encode(sent, bounds, method.lane);
+        const codec::frame answer = co_await exchange(question, codec::frame_kind::rpc_reply);
+        const auto reply = codec::decode<codec::rpc_reply>(answer, bounds);
+        status_of(reply).throw_if_failed();
+        co_return codec::decode<Reply>(reply.body, bounds);
     }
 
     [[nodiscard]] net::task<objects> fetch(const names* wanted) {
-        std::vector<std::uint64_t> left(wanted->rbegin(), wanted->rend());
+        const objects_call ask = [this](const codec::object_request& request) {
+            return call<codec::object_copies>(objects_method, request);
+        };
         objects found;
-        std::vector<std::byte> parts;
-        while (!left.empty()) {
-            codec::object_request question{
-                .request = ++requests_, .names = {}, .digests = {}, .offset = parts.size()};
-            const std::size_t count = parts.empty() ? std::min(left.size(), names_a_request) : 1;
-            question.names.assign(left.rbegin(), left.rbegin() + static_cast<std::ptrdiff_t>(count));
-            question.digests.resize(count);
-            const codec::frame sent = codec::encode(question, node_.limits());
-            const codec::frame received = co_await exchange(sent, codec::frame_kind::object_copies);
-            const auto answer = codec::decode<codec::object_copies>(received.payload(), node_.limits());
-            for (const codec::object_copy& each : answer.copies) {
-                if (answer.offset != parts.size() || left.empty()) {
-                    // The earlier parts belong to a state of the object that the node no longer has.
-                    parts.clear();
-                    break;
-                }
-                parts.insert(parts.end(), each.state.begin(), each.state.end());
-                if (answer.total <= parts.size()) {
-                    found[left.back()] = {each.type, std::string(key_text(each.key)),
-                                          std::exchange(parts, {}), each.hash};
-                    left.pop_back();
-                }
+        for (auto next = wanted->begin(); next != wanted->end();) {
+            codec::object_request request;
+            request.names.assign(next, wanted->end());
+            downloaded_objects received = co_await download_objects(ask, request);
+            for (codec::object_copy& each : received.copies) {
+                found.emplace(*next++, std::move(each));
             }
         }
         co_return found;
@@ -166,7 +142,6 @@ private:
     admin_client& node_;
     /// Empty for the ordinary objects.
     std::optional<shard_inspection::position> shard_;
-    std::uint64_t requests_ = 0;
 };
 
 class comparer {
@@ -208,40 +183,45 @@ public:
     }
 
 private:
-    /// Descends both trees, and collects the names in the small subtrees whose hashes differ.
+    /// Collects the names in the small subtrees whose hashes differ.
+    ///
+    /// This process has neither of the trees. So it compares an empty tree with the answers of ask_both().
     [[nodiscard]] net::task<> search() {
-        using enum codec::merkle_query;
-        std::set<std::pair<codec::merkle_query, key_range>> open{{children, key_range()}};
-        while (!open.empty()) {
-            codec::merkle_request request{.query = open.begin()->first,
-                                          .bits = static_cast<std::uint8_t>(open.begin()->second.bits)};
-            request.hash_bytes = request.query == children ? source::hash_bytes : 0;
-            while (!open.empty() && open.begin()->first == request.query &&
-                   open.begin()->second.bits == request.bits &&
-                   request.prefixes.size() < std::min(first_.subtrees_max(), second_.subtrees_max())) {
-                request.prefixes.push_back(open.extract(open.begin()).value().second.prefix);
-            }
-            // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a
-            // query.
-            const auto replies = co_await net::when_all(first_.ask(&request), second_.ask(&request));
-            const auto& [ours, theirs] = replies;
-            for (std::size_t at = 0; at < ours.hashes.size(); at += source::hash_bytes) {
-                if (std::memcmp(&ours.hashes[at], &theirs.hashes[at], source::hash_bytes) != 0) {
-                    const std::size_t index = at / source::hash_bytes;
-                    const key_range child =
-                        merkle_tree::child({request.bits, request.prefixes[index / merkle_tree::fanout]},
-                                           index % merkle_tree::fanout);
-                    open.emplace(objects_ >> child.bits < objects_a_range ? list : children, child);
-                }
-            }
-            // The lists are empty, so each node names all its objects in these subtrees.
-            for (const codec::merkle_reply* const each : {&ours, &theirs}) {
-                names_.insert(each->names.begin(), each->names.end());
-                for (const std::uint64_t prefix : each->overflowed) {
-                    open.emplace(children, key_range{request.bits, prefix});
-                }
-            }
+        object_store nothing(types_, first_.node());
+        state_index empty(nothing, {}, repair_method::tree);
+        empty.update();
+        const search_options options{std::min(first_.frame_bytes_max(), second_.frame_bytes_max())};
+        const merkle_call ask = std::bind_front(&comparer::ask_both, this, empty.tree().root());
+        const std::function<void(field_element)> found = [this](field_element name) {
+            names_.insert(name.value());
+        };
+        co_await find_differences(&empty, options, ask, found);
+    }
+
+    /// Answers like a tree that is empty exactly where the two nodes are equal. The lists in the requests are empty, so
+    /// each node names all its objects in their ranges.
+    [[nodiscard]] net::task<codec::merkle_reply> ask_both(digest256 hash_of_empty,
+                                                          const codec::merkle_request& request) {
+        if (request.query == codec::merkle_query::list && objects_ >> request.bits >= objects_a_range) {
+            co_return codec::merkle_reply{.overflowed = request.prefixes};
         }
+        // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
+        auto replies = co_await net::when_all(first_.call<codec::merkle_reply>(merkle_method, request),
+                                              second_.call<codec::merkle_reply>(merkle_method, request));
+        codec::merkle_reply both = std::move(std::get<0>(replies));
+        const codec::merkle_reply& second = std::get<1>(replies);
+        if (both.hashes.size() != second.hashes.size()) {
+            throw_error(
+                errc::protocol_violation,
+                fmt::format("comparing two nodes: expected equally many bytes of hashes, found {} and {}",
+                            both.hashes.size(), second.hashes.size()));
+        }
+        for (std::size_t at = 0; at < both.hashes.size(); ++at) {
+            both.hashes[at] ^= second.hashes[at] ^ hash_of_empty[at % hash_of_empty.size()];
+        }
+        both.names.insert(both.names.end(), second.names.begin(), second.names.end());
+        both.overflowed.insert(both.overflowed.end(), second.overflowed.begin(), second.overflowed.end());
+        co_return both;
     }
 
     [[nodiscard]] net::task<> fetch() {
@@ -261,15 +241,16 @@ private:
         });
     }
 
-    [[nodiscard]] differing_object judge(const object_state& first, const object_state& second) const {
-        const object_state& known = first.type != 0 ? first : second;
+    [[nodiscard]] differing_object judge(const codec::object_copy& first,
+                                         const codec::object_copy& second) const {
+        const codec::object_copy& known = first.type != 0 ? first : second;
         differing_object found{known.key, {}, differing_object::lag::unknown, first.state, second.state};
         const object_type* const type = types_.find(known.type);
         if (type == nullptr || type->id() != known.type) {
             return found;
         }
         found.type = type->name();
-        const auto lacks_part = [&](const object_state& one, const object_state& other) {
+        const auto lacks_part = [&](const codec::object_copy& one, const codec::object_copy& other) {
             const std::unique_ptr<stored_object> joined = type->create(known.key);
             if (!one.state.empty()) {
                 joined->join(one.state, nullptr);

@@ -30,7 +30,7 @@ public:
     /// For the body of a call.
     rendering(const rendering& call, std::string_view table, const codec::rpc_body& body)
         : printer_(call.printer_), options_(call.options_), syntax_(call.syntax_), note_(call.note_),
-          table_(table), payload_(body), indent_("  "), is_selected_(call.is_selected_) {}
+          table_(table), payload_(body), indent_(call.indent_ + "  "), is_selected_(call.is_selected_) {}
 
     /// Returns `head` and the frame, without a final line break; an empty text if the filters reject the frame.
     [[nodiscard]] std::string render(std::vector<std::string> head) {
@@ -117,10 +117,9 @@ private:
         }
         for (const codec::reflected_field& field : fields_) {
             has_key_ = has_key_ || (field.name() == "key" && options_.keys.contains(text_of(field.bytes())));
-            const bool may_enclose = codec::is_envelope(kind_) && indent_.empty();
-            if (may_enclose && field.name() == "frames") {
+            if (codec::is_envelope(kind_) && indent_.empty() && field.name() == "frames") {
                 read_inner_frames(field.bytes());
-            } else if (may_enclose && field.name() == "body") {
+            } else if (codec::is_envelope(kind_) && field.name() == "body") {
                 const codec::rpc_body body(field.bytes().begin(), field.bytes().end());
                 add_child(rendering(*this, codec::body_table(kind_, fields_), body).render({}));
             } else {

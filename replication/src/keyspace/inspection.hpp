@@ -20,7 +20,7 @@ using position = std::pair<std::string, std::uint32_t>;
 
 /// Selects the first loaded replica at or after a position. Returns its position; the name is empty if there is none.
 inline constexpr wire_method select_method{"phoenix.keyspace.select", 1, rpc_callers::admin_clients};
-/// Passes a request of admin_link.hpp to the selected copy, and returns the answer.
+/// Passes a frame to the selected copy, and returns the answer: a digest, or the reply to a call of repair_server.hpp.
 inline constexpr wire_method ask_method{"phoenix.keyspace.inspect", 1, rpc_callers::admin_clients};
 
 /// An upper bound for the difference between the payload sizes of a reply and of the frame that it encloses.

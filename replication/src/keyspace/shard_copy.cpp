@@ -20,6 +20,7 @@ shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> plac
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
     placed_->set_host(&host);
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
+    protocols_.push_back(&placed_->calls);
     for (protocol* const each : protocols_) {
         each->set_host([this] { work_.set(); });
     }
@@ -154,16 +155,23 @@ void shard_copy::inspect(net::monotonic_time now, call_id call, const codec::fra
         const link_id id{++channels_opened_};
         inspectors_.emplace(call.link, inspector{id});
         data_.repairs().link_up(now, id, peer);
+        placed_->calls.link_up(now, id, peer);
     }
     inspector& from = inspectors_.at(call.link);
-    data_.repairs().receive(now, from.id, request);
+    if (request.kind() == codec::frame_kind::rpc_request) {
+        placed_->calls.receive(now, from.id, request);
+    } else {
+        data_.repairs().receive(now, from.id, request);
+    }
     from.unanswered = call;
     work_.set();
 }
 
 void shard_copy::end_inspection(link_id link, const std::string& reason) noexcept {
     if (const auto ended = inspectors_.extract(link)) {
-        data_.repairs().link_down(space_.shared.node.loop->now(), ended.mapped().id);
+        const net::monotonic_time now = space_.shared.node.loop->now();
+        data_.repairs().link_down(now, ended.mapped().id);
+        placed_->calls.link_down(now, ended.mapped().id);
         if (const std::optional<call_id> call = ended.mapped().unanswered) {
             space_.shared.calls->fail(*call, result<>::rejected(errc::unavailable, reason));
         }

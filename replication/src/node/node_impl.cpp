@@ -98,17 +98,17 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                ? nullptr
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
                                              options.directory, durability_options_of(options))),
-      shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
+      rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
+      shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, *this, log_.get()},
+             first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
       placed_(
           {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.keyspaces.log_bytes_max},
           shard_options_of(options, shard_.tracing().hub())),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
-      detector_(options.tuning.session.ping_interval),
-      rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
-      protocols_(owner, options.id), memory_(memory_shares_of(options)),
-      admits_restrictive_nodes_(options.admits_restrictive_nodes),
+      detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
+      memory_(memory_shares_of(options)), admits_restrictive_nodes_(options.admits_restrictive_nodes),
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
     declare_types(formats(), types_);
     formats().on_change([this] {

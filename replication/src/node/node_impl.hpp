@@ -298,6 +298,7 @@ private:
     std::function<void(std::uint64_t)> separated_;
     /// Null without node_options::directory.
     const std::unique_ptr<shard_log> log_;
+    rpc rpc_;
     shard shard_;
     placed_shards placed_;
     const shard_settings shard_defaults_;
@@ -308,7 +309,6 @@ private:
     failure_detector detector_;
     const node_internals internals_{others(), detector_, shard_defaults_, *this};
     optional_parts parts_;
-    rpc rpc_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};
     protocol_host protocols_;
     telemetry::registry metrics_{[this](const std::string& what) {

@@ -24,7 +24,9 @@ delta_options placed_delta_options(delta_options node, std::size_t log_bytes_max
 placed_shard::placed_shard(placed_shards& owner, std::uint64_t incarnation, const shard_options& options)
     : id(options.id), list(member_list::of_shard(owner.node_.members)),
       exchange(list, options.delta.frames, options.delta.acks.nodes_max, [this] { data.members_changed(); }),
-      data({owner.node_.loop, owner.node_.types, exchange, owner.node_.clocks, work, *this, owner.node_.log},
+      calls(owner.node_.loop, list.self(), options.delta.frames),
+      data({owner.node_.loop, owner.node_.types, exchange, owner.node_.clocks, calls, work, *this,
+            owner.node_.log},
            {list.self(), incarnation}, options),
       owner_(owner), name_(options.name) {
     exchange.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &data.guard()));

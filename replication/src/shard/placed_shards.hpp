@@ -40,6 +40,8 @@ public:
     net::event work;
     member_list list;
     member_exchange exchange;
+    /// Carries the calls between the copies of this shard. Its run() is not needed.
+    rpc_service calls;
     shard data;
 
 private:

@@ -27,8 +27,8 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
       name_(options.name), objects_(given.types, self, options.store),
       delta_(objects_, members_.list(), options.delta),
-      repair_(objects_, progress(), options.repair, options.delta.frames, options.repair_key,
-              options.client_bytes_max / 2),
+      repair_(loop_, objects_, progress(), given.calls, options.repair, options.delta.frames,
+              options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
       gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,
@@ -85,7 +85,7 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 // --- Running.
 
 std::vector<protocol*> shard::protocols() {
-    std::vector<protocol*> all{&delta_.marks(), tracing_->tracer(), &delta_, &timed_repair_,
+    std::vector<protocol*> all{&delta_.marks(), tracing_->tracer(), &delta_, &repair_,
                                &durable_,       &barriers_,         &gc_};
     std::erase(all, nullptr);
     return all;
@@ -94,6 +94,7 @@ std::vector<protocol*> shard::protocols() {
 void shard::start(net::scope& children) {
     children.spawn(close_full_batches());
     children.spawn(subscribers_.run());
+    children.spawn(repair_.run());
     gc_.start(children);
 }
 
@@ -596,7 +597,6 @@ net::task<result<transfer_status>> shard::request_full_sync(node_id peer) {
 
 convergence_status shard::convergence() const {
     convergence_status result = repair_.status();
-    result.busy = timed_repair_.busy();
     sum_up(result);
     return result;
 }

@@ -1,6 +1,6 @@
 // A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
 //
-//   shard replica({loop, types, members, clocks, work, host, log}, self, options);
+//   shard replica({loop, types, members, clocks, calls, work, host, log}, self, options);
 //   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
 //   co_await log->recover(has_peers, create_copy);
 //   replica.start(children);
@@ -27,7 +27,7 @@
 #include "shard/progress/shard_clock.hpp"
 #include "shard/repair/anti_entropy.hpp"
 #include "shard/write_tracing.hpp"
-#include "transport/timed_protocol.hpp"
+#include "transport/rpc_service.hpp"
 
 #include <functional>
 #include <optional>
@@ -98,6 +98,8 @@ public:
         const type_registry& types;
         member_exchange& members;
         clock_exchange& clocks;
+        /// Has the same links as the shard's protocols.
+        rpc_service& calls;
         /// The shard sets this event when it needs a tick.
         net::event& work;
         shard_host& host;
@@ -301,7 +303,6 @@ private:
     replicator delta_;
     shard_clock time_{objects_, delta_.acks(), clocks_};
     anti_entropy repair_;
-    timed_protocol timed_repair_{loop_, repair_};
     durable_vectors durable_;
     quorum quorum_{delta_.acks()};
     write_tracker writes_{loop_, delta_, durable_, quorum_};

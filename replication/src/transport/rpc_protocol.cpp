@@ -110,7 +110,10 @@ call_id rpc_protocol::send_request(link_id link, const wire_method& method, cons
         return id;
     }
     link_state& to = links_.at(link);
-    codec::rpc_request request{id.number, std::string(method.name), std::max(timeout, net::nanoseconds(0))};
+    codec::rpc_request request{id.number, std::string(method.name)};
+    if (timeout != no_timeout) {
+        request.timeout = std::max(timeout, net::nanoseconds(1));
+    }
     try {
         request.body = body(limits_for(link));
         if (link != own_link) {
@@ -203,7 +206,8 @@ void rpc_protocol::receive_request(link_id link, codec::lane lane, const codec::
     } else if (link != own_link && from.received.count(request.method) > method->calls_max) {
         fail(id, too_many_calls(request.method, method->calls_max));
     } else {
-        method->handler({id, from.peer.node, request.timeout}, request.body);
+        const net::nanoseconds timeout = request.timeout.count() != 0 ? request.timeout : no_timeout;
+        method->handler({id, from.peer.node, timeout}, request.body);
     }
 }
 

@@ -31,6 +31,9 @@ namespace phoenix::replication {
 /// Stands for this node as the caller or the receiver of a call. It is always up, and has no limit on calls.
 inline constexpr link_id own_link{~std::uint64_t{0}};
 
+/// The timeout of a call that ends only with its reply, or with its link. It takes no bytes in the request.
+inline constexpr net::nanoseconds no_timeout = net::nanoseconds::max();
+
 /// A set of the kinds of peers, such as `rpc_callers::members | rpc_callers::clients`.
 enum class rpc_callers : std::uint8_t { members = 1, clients = 2, admin_clients = 4 };
 

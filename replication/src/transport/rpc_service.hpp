@@ -33,11 +33,11 @@ public:
                                                 net::monotonic_time deadline) {
         std::optional<result<Reply>> answer;
         net::event is_over;
-        const call_id id =
-            start<Reply>(link, method, request, deadline - loop_.now(), [&](result<Reply> received) {
-                answer = std::move(received);
-                is_over.set();
-            });
+        const net::nanoseconds timeout = deadline != net::no_deadline ? deadline - loop_.now() : no_timeout;
+        const call_id id = start<Reply>(link, method, request, timeout, [&](result<Reply> received) {
+            answer = std::move(received);
+            is_over.set();
+        });
         const scope_exit leave([this, id] { cancel(id); });
         if (!answer) {
             net::event_timer timer(loop_, is_over);

@@ -3,13 +3,14 @@
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "../repair/driven_repair.hpp"
 #include "../transport/memory_transport.hpp"
 #include "lab.hpp"
-#include "shard/repair/anti_entropy.hpp"
 #include "transport/handshake.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -210,27 +211,26 @@ void send_short_forms(examples& made) {
     }
 }
 
-/// The `anti_entropy` protocol of one lab node. It is linked to the other node.
-struct comparing_node {
+/// The repairs of one lab node. It is linked to the other node.
+struct comparing_node : driven_repair {
     comparing_node(lab& bench, std::size_t node)
-        : repair(bench.objects(node), bench.machine(node).acks(), {}, {}, {}) {
-        repair.link_up(bench.now(), link, {.replica = bench.replica(1 - node)});
+        : driven_repair(bench.objects(node), bench.machine(node).acks()) {
+        link_up(bench.now(), bench.replica(1 - node));
     }
 
-    /// Sends all frames to the other node, and keeps the first frame of each kind as an example.
+    /// Sends all frames to the other node, and keeps the first frame of each kind or body as an example.
     void tick(lab& bench, comparing_node& other, examples& made) {
-        protocol_output out;
-        repair.tick(bench.now(), out);
+        const protocol_output out = driven_repair::tick(bench.now());
         for (const auto& [to, frame] : out.frames) {
             std::string name(codec::to_string(frame.kind()));
+            if (std::ranges::count(calls.kinds(), frame.kind()) > 0) {
+                name = codec::body_table(frame.kind(), codec::reflect(name, frame.payload()));
+            }
             std::ranges::replace(name, '_', '-');
             made.try_emplace(name, copy_of(frame.bytes()));
-            other.repair.receive(bench.now(), link, frame);
+            other.receive(bench.now(), frame);
         }
     }
-
-    static constexpr link_id link{1};
-    anti_entropy repair;
 };
 
 void repair_an_object(examples& made) {

@@ -3,13 +3,12 @@
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
 #include "../delta/lab.hpp"
 #include "../node/set_options.hpp"
-#include "shard/repair/anti_entropy.hpp"
+#include "driven_repair.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -17,7 +16,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
+#include <functional>
 #include <set>
 #include <span>
 #include <string>
@@ -102,33 +101,66 @@ struct fetch_lab {
         their_index.update();
     }
 
-    [[nodiscard]] codec::object_request ask(object_fetcher::purpose why) {
-        my_index.update();
-        fetcher.add(their_index.key_hash(0).value(), why, their_index.value_hash(0).value());
-        return fetcher.ask({}, mine.changes()).value();
-    }
-
     /// Returns the number of turns that the fetcher needed.
-    int fetch(object_fetcher::purpose why, std::uint64_t settled) {
-        const codec::object_request request = ask(why);
-        for (std::optional now = net::monotonic_time(); now;) {
-            now = server.prepare_slices(request, settled, *now);
-        }
-        const codec::frame answer = server.answer(request, {}, settled);
-        fetcher.take(codec::decode<codec::object_copies>(answer.payload(), {}));
-        int turns = 0;
-        for (; fetcher.has_slices(); ++turns) {
-            fetcher.join_slice();
-        }
-        return turns;
+    int fetch(object_fetcher::purpose why, const objects_call& ask) {
+        my_index.update();
+        my_host.pauses = 0;
+        fetcher.add(their_index.key_hash(0).value(), why, their_index.value_hash(0).value());
+        loop.run(fetcher.fetch_some(ask));
+        return my_host.pauses;
     }
 
+    /// Fetches from the server, which believes that the fetcher has its changes up to `settled`.
+    int fetch(object_fetcher::purpose why, std::uint64_t settled) {
+        their_host.settled = settled;
+        return fetch(why, std::bind_front(&object_server::answer, &server));
+    }
+
+    net::loop loop;
+    const codec::limits bounds = {};
+    hasty_host my_host;
+    hasty_host their_host;
     object_store mine{lab_types(), {1, 1}};
     object_store theirs{lab_types(), {2, 1}};
     state_index my_index{mine, {}};
     state_index their_index{theirs, {}};
-    object_fetcher fetcher{mine, my_index};
-    object_server server{theirs, their_index};
+    object_fetcher fetcher{mine, my_index, my_host, bounds};
+    object_server server{theirs, their_index, their_host, bounds, true};
+};
+
+net::task<codec::object_copies> answer_with(codec::object_copies reply,
+                                            const codec::object_request& /*request*/) {
+    co_return reply;
+}
+
+/// A node that has just requested the object "basket" from its peer.
+struct requesting_lab {
+    requesting_lab() {
+        bench.connect(0, 1);
+        bench.settle();
+        node.link_up(bench.now(), bench.replica(1));
+        node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1}));
+        state_index names(bench.objects(1), {});
+        const std::uint64_t name = names.key_hash_of(type, "basket").value();
+        node.receive(bench.now(), codec::encode(codec::object_offer{{name}}));
+        request = codec::decode<codec::rpc_request>(node.tick(bench.now()).frames.back().frame, {}).id;
+    }
+
+    void answer(const codec::rpc_reply& reply) {
+        node.receive(bench.now(), codec::encode(reply, {}, codec::lane::bulk));
+    }
+
+    void answer_with_copy(const std::string& key) {
+        text_set state;
+        state.add({2, 1}, "tea");
+        answer({.id = request,
+                .body = codec::encode(codec::object_copies{{{type, key, crdt::encode(state), 1}}})});
+    }
+
+    lab bench{2};
+    driven_repair node{bench.objects(0), bench.machine(0).acks()};
+    const std::uint64_t type = lab_types().at<text_set>().id();
+    std::uint64_t request = 0;
 };
 
 } // namespace
@@ -146,12 +178,40 @@ BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
     object_store objects(lab_types(), {1, 1});
     member_list members(objects.self().node, {});
     const replicator machine(objects, members);
-    anti_entropy repair(objects, machine.acks(), {}, {}, {});
-    repair.repair_now();
-    protocol_output out;
+    driven_repair node(objects, machine.acks());
+    node.repair.repair_now();
     const net::monotonic_time now{1s};
-    repair.tick(now, out);
-    BOOST_TEST((repair.next_tick() > now));
+    static_cast<void>(node.tick(now));
+    BOOST_TEST((node.repair.next_tick() > now));
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_is_joined_while_collection_waits_or_not_at_all) {
+    for (const bool closes : {false, true}) {
+        requesting_lab here;
+        here.answer_with_copy("basket");
+        // The reply has woken the task, which has not resumed yet.
+        BOOST_TEST(here.node.repair.is_busy());
+        if (closes) {
+            here.node.repair.link_down(here.bench.now(), driven_repair::link);
+            BOOST_TEST(!here.node.repair.is_busy());
+        }
+        BOOST_TEST(here.node.tick(here.bench.now()).failed.empty());
+        BOOST_TEST(here.bench.objects(0).read<text_set>("basket").contains("tea") == !closes);
+        BOOST_TEST(!here.node.repair.is_busy());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_wrong_copy_or_a_failed_call_closes_the_link) {
+    for (const bool is_rejected : {false, true}) {
+        requesting_lab here;
+        if (is_rejected) {
+            here.answer({.id = here.request, .outcome = codec::rpc_outcome::rejected});
+        } else {
+            here.answer_with_copy("shelf");
+        }
+        BOOST_TEST(here.node.tick(here.bench.now()).failed.size() == 1U);
+        BOOST_TEST(here.bench.objects(0).changes() == 0U);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_was_lost_completely_is_repaired) {
@@ -228,7 +288,7 @@ BOOST_AUTO_TEST_CASE(a_missing_large_set_comes_in_slices_but_not_before_its_batc
     fetch_lab here;
     here.theirs.edit<text_set>("basket", [](auto set) { set.add("tea"); });
     here.fetch(object_fetcher::purpose::receive, here.theirs.changes() - 1);
-    BOOST_TEST((here.mine.changes() == 0 && !here.fetcher.is_busy()));
+    BOOST_TEST((here.mine.changes() == 0 && !here.fetcher.has_wanted()));
     BOOST_TEST(here.fetch(object_fetcher::purpose::receive, here.theirs.changes()) > 10);
     BOOST_TEST(here.mine.changes() == 1U);
     BOOST_TEST((here.mine.read<text_set>("basket") == here.theirs.read<text_set>("basket")));
@@ -250,9 +310,10 @@ BOOST_AUTO_TEST_CASE(slices_replace_an_outvoted_copy_only_if_they_have_all_its_c
 BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
     fetch_lab here;
     const std::vector<std::byte> bytes(9, std::byte{0xff});
-    const codec::object_copy copy{lab_types().at<text_set>().id(), key_bytes_of("basket"), bytes, 0};
-    here.fetcher.take({here.ask(object_fetcher::purpose::receive).request, {copy}, 0, bytes.size(), true});
-    BOOST_CHECK_THROW(here.fetcher.join_slice(), std::system_error);
+    const codec::object_copy copy{lab_types().at<text_set>().id(), "basket", bytes, 0};
+    const objects_call ask =
+        std::bind_front(&answer_with, codec::object_copies{{copy}, 0, bytes.size(), true});
+    BOOST_CHECK_THROW(here.fetch(object_fetcher::purpose::receive, ask), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
@@ -532,13 +593,11 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
 
 BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
     lab bench(2);
-    anti_entropy repair(bench.objects(0), bench.machine(0).acks(), {}, {}, {});
-    repair.link_up(bench.now(), link_id{1}, {.replica = bench.replica(1)});
-    repair.receive(bench.now(), link_id{1}, codec::encode(codec::state_digest{.round = 1}));
-    repair.receive(bench.now(), link_id{1},
-                   codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));
-    protocol_output out;
-    repair.tick(bench.now(), out);
+    driven_repair node(bench.objects(0), bench.machine(0).acks());
+    node.link_up(bench.now(), bench.replica(1));
+    node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1}));
+    node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));
+    const protocol_output out = node.tick(bench.now());
     BOOST_TEST_REQUIRE(!out.frames.empty());
     BOOST_TEST(codec::decode<codec::state_digest>(out.frames[0].frame.payload(), {}).checks_memory);
 }

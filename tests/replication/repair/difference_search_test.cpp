@@ -1,8 +1,10 @@
 // Two stores find all objects that differ between them, whether few or many objects differ.
 #include <phoenix/crdt/lww_register.hpp>
 
+#include "driven_repair.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"
+#include "shard/repair/repair_methods.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -49,27 +51,52 @@ struct search_result {
     std::vector<codec::merkle_query> queries;
 };
 
-search_result run(
-    difference_search& search, const side& ours, const side& theirs, const codec::limits& bounds = {},
-    const std::function<void()>& after_answer = [] {}) {
-    search_result all;
-    difference_server answers(theirs.index);
-    while (const auto question = search.ask(bounds)) {
-        const codec::frame sent = codec::encode(*question, bounds);
-        answers.begin(codec::decode<codec::merkle_request>(sent.payload(), bounds));
-        while (!answers.work()) {
-        }
-        const codec::frame reply = codec::encode(answers.finish(), bounds);
+/// Answers the requests of a search, and counts the bytes of their bodies, each as if it were a frame.
+struct answering_side {
+    [[nodiscard]] net::task<codec::merkle_reply> answer(const codec::merkle_request& request) {
+        const codec::rpc_body sent = codec::encode(request, bounds);
+        const auto received = codec::decode<codec::merkle_request>(sent, bounds);
+        const std::function<bool(const difference&)> accept_all = [](const difference&) {
+            return true;
+        };
+        const codec::merkle_reply made = co_await compare_ranges(&index, &host, received, accept_all);
+        const codec::rpc_body reply = codec::encode(made, bounds);
+        // With its envelope, each must fit into a frame.
+        const std::string method(merkle_method.name);
+        static_cast<void>(codec::encode(codec::rpc_request{1, method, {}, sent}, bounds));
+        static_cast<void>(codec::encode(codec::rpc_reply{.id = 1, .body = reply, .method = method}, bounds));
         after_answer();
-        all.queries.push_back(question->query);
-        all.bytes += sent.bytes().size() + reply.bytes().size();
-        for (const std::uint64_t name :
-             search.take(codec::decode<codec::merkle_reply>(reply.payload(), bounds))) {
-            const side& holder = ours.index.find(field_element(name)) ? ours : theirs;
-            all.keys.emplace(holder.objects.at(*holder.index.find(field_element(name))).key());
-        }
+        all.queries.push_back(request.query);
+        all.bytes += codec::frame_bytes(sent.size()) + codec::frame_bytes(reply.size());
+        co_return codec::decode<codec::merkle_reply>(reply, bounds);
     }
-    return all;
+
+    const state_index& index;
+    codec::limits bounds;
+    std::function<void()> after_answer;
+    testing::hasty_host host = {};
+    search_result all = {};
+};
+
+constexpr search_options whole_search{codec::limits().frame_bytes_max};
+
+search_result run(
+    const side& ours, const side& theirs, const search_options& options = whole_search,
+    const std::function<void()>& after_answer = [] {}) {
+    answering_side peer{theirs.index, {}, after_answer};
+    peer.bounds.frame_bytes_max = options.frame_bytes_max;
+    const auto found = [&](field_element name) {
+        const side& holder = ours.index.find(name) ? ours : theirs;
+        peer.all.keys.emplace(holder.objects.at(*holder.index.find(name)).key());
+    };
+    net::loop().run(
+        find_differences(&ours.index, options, std::bind_front(&answering_side::answer, &peer), found));
+    return peer.all;
+}
+
+net::task<codec::merkle_reply> reply_with(codec::merkle_reply reply,
+                                          const codec::merkle_request& /*request*/) {
+    co_return reply;
 }
 
 /// Two stores with 5,000 objects. The parameter `differing` is the number of objects that differ. Each such object is
@@ -95,25 +122,20 @@ struct two_sides {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(all_differences_are_found) {
-    codec::limits small;
-    small.frame_bytes_max = 4096;
-    codec::limits smallest;
-    smallest.frame_bytes_max = 1024;
+    const search_options small{4096};
+    const search_options smallest{1024};
     for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
         for (const std::size_t differing : {0, 1, 20, 21, 150, 1000, 3000, 5000}) {
             const two_sides both(differing, method);
-            for (const codec::limits& bounds : {codec::limits(), small, smallest}) {
-                difference_search search(both.ours.index);
-                BOOST_TEST(run(search, both.ours, both.theirs, bounds).keys.size() == differing);
+            for (const search_options& bounds : {whole_search, small, smallest}) {
+                BOOST_TEST(run(both.ours, both.theirs, bounds).keys.size() == differing);
             }
         }
         const two_sides full(0, method);
         side empty(3, method);
         BOOST_TEST_REQUIRE(empty.index.update());
-        difference_search from_empty(empty.index);
-        difference_search from_full(full.ours.index);
-        BOOST_TEST(run(from_empty, empty, full.ours, smallest).keys.size() == 5000U);
-        BOOST_TEST(run(from_full, full.ours, empty, smallest).keys.size() == 5000U);
+        BOOST_TEST(run(empty, full.ours, smallest).keys.size() == 5000U);
+        BOOST_TEST(run(full.ours, empty, smallest).keys.size() == 5000U);
     }
 }
 
@@ -121,8 +143,7 @@ BOOST_AUTO_TEST_CASE(sketches_end_the_descent_early_unless_the_tree_is_used_alon
     using enum codec::merkle_query;
     const auto search = [](std::size_t differing, repair_method method) {
         const two_sides both(differing, method);
-        difference_search whole(both.ours.index);
-        return run(whole, both.ours, both.theirs);
+        return run(both.ours, both.theirs);
     };
     BOOST_TEST((search(20, repair_method::tree_and_sketches).queries == std::vector{sketch}));
     BOOST_TEST((search(20, repair_method::tree).queries == std::vector{children, children, list}));
@@ -134,11 +155,11 @@ BOOST_AUTO_TEST_CASE(sketches_end_the_descent_early_unless_the_tree_is_used_alon
 BOOST_AUTO_TEST_CASE(replies_that_do_not_fit_the_request_are_refused) {
     const two_sides both(1, repair_method::tree);
     const std::vector<std::byte> hashes(16 * 32UL);
-    for (const codec::merkle_reply& reply :
-         {codec::merkle_reply{2, hashes}, codec::merkle_reply{1}, codec::merkle_reply{1, hashes, {}, {0}}}) {
-        difference_search search(both.ours.index);
-        BOOST_TEST_REQUIRE(search.ask({}).has_value());
-        BOOST_CHECK_THROW(search.take(reply), std::system_error);
+    for (const codec::merkle_reply& reply : {codec::merkle_reply{}, codec::merkle_reply{hashes, {}, {0}}}) {
+        const merkle_call ask = std::bind_front(&reply_with, reply);
+        BOOST_CHECK_THROW(
+            net::loop().run(find_differences(&both.ours.index, whole_search, ask, [](field_element) {})),
+            std::system_error);
     }
 }
 
@@ -156,8 +177,8 @@ BOOST_AUTO_TEST_CASE(an_object_that_becomes_equal_after_the_first_question_is_no
             write(ahead, key);
         }
         for (std::size_t key = 0; key < 12; ++key) {
-            difference_search search(both.ours.index);
-            const search_result found = run(search, both.ours, both.theirs, {}, [&] { write(behind, key); });
+            const search_result found =
+                run(both.ours, both.theirs, whole_search, [&] { write(behind, key); });
             BOOST_TEST(found.keys.size() == differing - key - 1);
         }
     }
@@ -167,8 +188,7 @@ BOOST_AUTO_TEST_CASE(the_parts_of_a_search_cover_all_objects) {
     const two_sides both(1000);
     std::set<std::string, std::less<>> found;
     for (std::uint64_t prefix = 0; prefix < 8; ++prefix) {
-        difference_search search(both.ours.index, {3, prefix});
-        const search_result part = run(search, both.ours, both.theirs);
+        const search_result part = run(both.ours, both.theirs, {whole_search.frame_bytes_max, {3, prefix}});
         BOOST_TEST(part.keys.size() < 200U);
         found.insert(part.keys.begin(), part.keys.end());
     }
@@ -177,10 +197,8 @@ BOOST_AUTO_TEST_CASE(the_parts_of_a_search_cover_all_objects) {
 
 BOOST_AUTO_TEST_CASE(if_most_objects_differ_a_list_is_shorter_than_sketches) {
     const two_sides both(4000);
-    difference_search planned(both.ours.index);
-    difference_search with_sketches(both.ours.index, {}, 1e9);
-    const search_result by_list = run(planned, both.ours, both.theirs);
-    const search_result by_sketches = run(with_sketches, both.ours, both.theirs);
+    const search_result by_list = run(both.ours, both.theirs);
+    const search_result by_sketches = run(both.ours, both.theirs, {whole_search.frame_bytes_max, {}, 1e9});
     BOOST_TEST((by_list.keys == by_sketches.keys));
     BOOST_TEST(by_list.bytes < 0.9 * static_cast<double>(by_sketches.bytes));
 }

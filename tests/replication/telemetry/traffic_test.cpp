@@ -159,7 +159,7 @@ BOOST_AUTO_TEST_CASE(a_recording_with_a_repair_is_the_same_for_any_secret) {
         here.world.run_for(1s);
         unstable::objects(*here.two).restore(type_id("set", 1), "basket", crdt::encode(word_set()));
         here.world.run_for(65s);
-        BOOST_TEST(shows(here.text({.kinds = {frame_kind::object_copies}}), R"(stands "tea")"));
+        BOOST_TEST(shows(here.text({.kinds = {frame_kind::rpc_reply}}), R"(stands "tea")"));
         BOOST_TEST(shows(here.text({.kinds = {frame_kind::proof}}), "withheld"));
         return here.bytes();
     };

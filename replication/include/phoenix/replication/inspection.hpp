@@ -70,7 +70,7 @@ struct admin_options {
 ///
 ///   admin_client client(loop, {.cluster = "tea", .secret = secret});
 ///   co_await client.connect(address);                        // where the node listens for its peers
-///   const codec::frame answer = co_await client.ask(question, codec::frame_kind::object_copies);
+///   const codec::frame answer = co_await client.ask(question, codec::frame_kind::state_digest);
 ///
 /// The node sends no changes to an admin client, and does not list it as a member. Use it only on the loop's thread.
 class admin_client {

@@ -13,6 +13,7 @@
 
 #include "node/node_impl.hpp"
 #include "node/upgrade_coordinator.hpp"
+#include "shard/repair/repair_methods.hpp"
 #include "transport/backoff.hpp"
 #include "transport/socket_transport.hpp"
 
@@ -241,21 +242,22 @@ void client_impl::replace_credentials(const net::tls_credentials& credentials) {
 
 void client_impl::received(session& /*from*/, const codec::received_frame& frame) {
     const codec::frame_kind kind = frame.kind();
-    const bool is_answer = kind == codec::state_digest::kind || kind == codec::merkle_reply::kind ||
-                           kind == codec::object_copies::kind;
     if (kind == codec::client_objects::kind) {
         receive_objects(codec::decode<codec::client_objects>(frame, frames_));
     } else if (kind == codec::client_result::kind) {
         receive_result(codec::decode<codec::client_result>(frame, frames_));
     } else if (std::ranges::count(calls_.kinds(), kind) > 0) {
         calls_.receive(loop_.now(), member_link, frame);
-    } else if (is_answer && repair_ != nullptr) {
-        repair_->receive(frame);
-        answered_.set();
-    } else if (is_answer || !codec::is_optional(kind)) {
+    } else if (kind == codec::state_digest::kind && on_digest_) {
+        std::exchange(on_digest_, nullptr)(codec::decode<codec::state_digest>(frame, frames_));
+    } else if (kind == codec::state_digest::kind || !codec::is_optional(kind)) {
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
                                                   std::string(codec::to_string(kind)));
     }
+    copy_changed();
+}
+
+void client_impl::copy_changed() {
     subscribers_.notify(false);
     if (copy_.tidy(loop_.now()) != net::no_deadline) {
         tidy_due_.set();
@@ -366,22 +368,44 @@ net::task<> client_impl::repair_at_intervals() {
     }
 }
 
+net::task<codec::state_digest> client_impl::ask_for_digest() {
+    codec::state_digest digest;
+    net::event answered;
+    on_digest_ = [&](codec::state_digest received) {
+        digest = std::move(received);
+        answered.set();
+    };
+    const scope_exit at_end([this] { on_digest_ = nullptr; });
+    link_->send(codec::encode(codec::state_digest(), frames_));
+    co_await answered.wait();
+    co_return digest;
+}
+
+template <class Reply, class Request>
+net::task<Reply> client_impl::ask_member(wire_method method, const Request& request) {
+    result<Reply> reply = co_await calls_.call<Reply>(member_link, method, request, net::no_deadline);
+    reply.throw_if_failed();
+    co_return std::move(reply.value);
+}
+
 net::task<> client_impl::compare() {
+    const copy_repair::member_calls member{
+        .digest = [this] { return ask_for_digest(); },
+        .merkle =
+            [this](const auto& request) { return ask_member<codec::merkle_reply>(merkle_method, request); },
+        .objects =
+            [this](const auto& request) { return ask_member<codec::object_copies>(objects_method, request); },
+        .frame_bytes_max = frames_.frame_bytes_max,
+        .changed =
+            [this] {
+                copy_changed();
+            }};
     copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
-                       link_->peer().capabilities.types, frames_);
+                       link_->peer().capabilities.types, member);
     repair_ = &repair;
     const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
-    while (!repair.is_done()) {
-        const std::optional<codec::frame> question = repair.work();
-        if (question) {
-            link_->send(*question);
-            answered_.reset();
-            co_await answered_.wait();
-        } else {
-            co_await net::next_turn();
-        }
-    }
-    if (repair.is_comparable()) {
+    const bool is_comparable = co_await repair.run();
+    if (is_comparable) {
         ++status_.comparisons;
     } else {
         loop_.log(net::log_level::warning, client_component, "copy_not_compared",

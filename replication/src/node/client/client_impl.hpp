@@ -81,6 +81,11 @@ private:
     [[nodiscard]] net::task<> expect_objects();
     [[nodiscard]] net::task<> repair_at_intervals();
     [[nodiscard]] net::task<> compare();
+    [[nodiscard]] net::task<codec::state_digest> ask_for_digest();
+    template <class Reply, class Request>
+    [[nodiscard]] net::task<Reply> ask_member(wire_method method, const Request& request);
+    /// Notifies the subscribers, and schedules the work that the changes of the copy have left.
+    void copy_changed();
     [[nodiscard]] net::task<> tidy_copy();
     /// Passes the output of `calls_` to the link.
     void send_calls();
@@ -146,7 +151,8 @@ private:
     /// The writes without a result, by number, even if nobody waits for them any more.
     std::map<std::uint64_t, std::shared_ptr<pending_write>> writes_;
     copy_repair* repair_ = nullptr;
-    net::event answered_;
+    /// Set while the comparison waits for the member's digest.
+    std::function<void(codec::state_digest)> on_digest_;
 };
 
 } // namespace phoenix::replication::detail

@@ -1,9 +1,7 @@
 // One comparison of a client's copy with the objects of its member. Differing objects are replaced.
 //
-//   copy_repair repair(copy, key, method, member_types, limits);
-//   while (!repair.is_done()) {
-//       if (const auto question = repair.work()) { repair.receive(ask(*question)); }
-//   }
+//   copy_repair repair(copy, key, method, member_types, member);
+//   const bool is_comparable = co_await repair.run();
 //
 // Each comparison hashes the whole copy anew, so it also finds damaged memory. Not thread-safe.
 #pragma once
@@ -13,12 +11,12 @@
 
 #include "services/client/client_copy.hpp"
 #include "shard/repair/difference_search.hpp"
+#include "shard/repair/object_download.hpp"
 #include "shard/repair/state_index.hpp"
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
-#include <optional>
+#include <functional>
 #include <set>
 #include <span>
 #include <vector>
@@ -27,46 +25,42 @@ namespace phoenix::replication {
 
 class copy_repair {
 public:
-    /// `copy` must be complete, and stay so while this object exists. `types` are the ids that the member reads, and
-    /// `frames` the limits that both sides accept.
+    /// The ways to ask the member. Each throws if the link ends.
+    struct member_calls {
+        std::function<net::task<codec::state_digest>()> digest;
+        merkle_call merkle;
+        objects_call objects;
+        std::uint32_t frame_bytes_max;
+        /// Called after objects of the copy may have been replaced.
+        std::function<void()> changed;
+    };
+
+    /// `copy` must be complete, and stay so while this object exists. `types` are the ids that the member reads.
     copy_repair(client_copy& copy, std::span<const std::byte> key, repair_method method,
-                std::vector<std::uint64_t> types, const codec::limits& frames);
+                std::vector<std::uint64_t> types, member_calls member);
 
     /// Leaves an object to the member's stream, which has sent a state that may be newer than an answer.
     void skip(const codec::copy_entry& entry);
 
-    /// Does a bounded amount of work. Returns the next question once it is ready. Precondition: no answer is missing.
-    [[nodiscard]] std::optional<codec::frame> work();
-
-    /// Handles the answer. Throws std::system_error if it is invalid.
-    void receive(const codec::received_frame& frame);
-
-    [[nodiscard]] bool is_done() const noexcept { return is_done_; }
-
-    /// False if the member hashes other types, or uses another secret or method.
-    [[nodiscard]] bool is_comparable() const noexcept { return is_comparable_; }
+    /// Returns false if the member hashes other types, or uses another secret or method. Throws std::system_error if an
+    /// answer is invalid.
+    [[nodiscard]] net::task<bool> run();
 
     [[nodiscard]] std::uint64_t replaced() const noexcept { return replaced_; }
 
 private:
-    void receive_copies(const codec::object_copies& answer);
-    void replace(field_element name, const codec::object_copy& theirs, std::vector<std::byte> state);
+    /// Waits until the index is up to date. Objects that the member's stream erases change the tree at any time.
+    [[nodiscard]] net::task<> until_hashed();
+    [[nodiscard]] net::task<codec::merkle_reply> ask_for_hashes(const codec::merkle_request& request);
+    void replace(field_element key_hash, codec::object_copy theirs);
 
     client_copy& copy_;
-    const codec::limits frames_;
+    const member_calls member_;
     state_index index_;
     /// The index must cover the changes up to this number.
     const std::uint64_t changes_;
-    std::optional<difference_search> search_;
-    std::optional<codec::frame_kind> expected_;
-    /// The names of the objects to fetch, and the parts of the first one.
-    std::deque<std::uint64_t> differing_;
-    std::vector<std::byte> parts_;
     std::set<field_element> skipped_;
     std::uint64_t replaced_ = 0;
-    std::uint64_t requests_ = 0;
-    bool is_comparable_ = false;
-    bool is_done_ = false;
 };
 
 } // namespace phoenix::replication

@@ -2,15 +2,20 @@
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "base/options_check.hpp"
 #include "shard/repair/field_element.hpp"
+#include "shard/repair/repair_methods.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <exception>
+#include <iterator>
 #include <optional>
 #include <set>
 #include <string>
@@ -31,8 +36,6 @@ majority_copy(std::span<const std::optional<field_element>> copies) {
     return found != copies.end() ? *found : std::nullopt;
 }
 
-/// Number of bytes to hash in one turn of the event loop. Hashing this many takes about 0.1 ms.
-constexpr std::size_t bytes_a_turn = 64UL * 1024;
 /// Maximum average rate of hashing for comparisons. This rate takes about 2 % of a thread's time. If a round hashes
 /// more than the rate allows for one interval, the next rounds are skipped.
 constexpr std::uint64_t bytes_per_second = 5'000'000;
@@ -43,40 +46,197 @@ constexpr std::uint64_t intervals_per_period = 120;
 /// A peer's digest is ignored if the time of its round is more than this far ahead of the local clock.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
+/// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
+constexpr std::uint32_t answer_bytes = 128UL * 1024;
+
+[[nodiscard]] codec::limits limits_of_answers(codec::limits bounds) noexcept {
+    bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, answer_bytes);
+    return bounds;
+}
+
+/// Keeps `owner` alive until the task has ended.
+[[nodiscard]] net::task<> run_with_owner([[maybe_unused]] std::shared_ptr<const void> owner,
+                                         net::task<> work) {
+    co_await std::move(work);
+}
+
 } // namespace
 
-anti_entropy::anti_entropy(object_store& objects, const ack_exchange& others, const repair_options& options,
-                           const codec::limits& frames, std::span<const std::byte> key,
-                           std::size_t admin_bytes_max)
-    : objects_(objects), others_(others), options_(options), frames_(frames),
-      index_(objects, key, options.method), context_{objects, index_, others, options_, frames_},
-      key_(key.begin(), key.end()), admin_states_(admin_bytes_max) {
+anti_entropy::anti_entropy(net::loop& owner, object_store& objects, const ack_exchange& others,
+                           rpc_service& calls, const repair_options& options, const codec::limits& frames,
+                           std::span<const std::byte> key, std::size_t admin_bytes_max)
+    : objects_(objects), others_(others), options_(options), frames_(frames), key_(key.begin(), key.end()),
+      full_index_(std::make_shared<shared_index>(owner, objects, key, options.method)),
+      context_{owner,
+               objects,
+               others,
+               calls,
+               limits_of_answers(frames),
+               [this] {
+                   wake_now();
+               }},
+      admin_states_(admin_bytes_max), serving_merkle_(serve<codec::merkle_request>(merkle_method)),
+      serving_objects_(serve<codec::object_request>(objects_method)),
+      host_{.loop = owner,
+            .ticked = changed_,
+            .may_run = [] { return true; },
+            .request_tick = context_.request_tick,
+            .report_failure =
+                [this](std::exception_ptr failure) {
+                    failure_ = std::move(failure);
+                }} {
     options_.validate();
+}
+
+// --- Rounds.
+
+net::task<> anti_entropy::run_rounds() {
+    const procedure::condition has_begun = [this] {
+        return is_hashing_;
+    };
+    for (;;) {
+        co_await hashing_.until(has_begun);
+        // A later round may begin during this loop. It takes over the work done so far: see begin_round().
+        for (std::size_t checked = 0; !full_index_->update(round_changes_) || !check_memory(checked);) {
+            context_.busy += hashing_.worked();
+            co_await hashing_.yield();
+        }
+        is_hashing_ = false;
+        if (regular_due_ != net::no_deadline) {
+            const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
+            regular_due_ = std::max(regular_due_, next_interval(net::later(hashing_.now(), rest)));
+        }
+        // The vote on damaged copies needs results from all links, so it uses the previous round's results.
+        if (!plan_.partner && digest_ && !digest_->is_pairwise) {
+            replace_damaged_copies();
+        }
+        send_roots();
+        context_.busy += hashing_.worked();
+    }
+}
+
+void anti_entropy::send_roots() {
+    const state_index::totals all = index_.summary();
+    digest_ = {round_, all.scope, all.objects, all.root};
+    digest_->is_thorough = plan_.is_thorough;
+    digest_->is_pairwise = plan_.partner.has_value();
+    digest_->checks_memory = plan_.checks_memory;
+    context_.is_hashed = true;
+    changed_.notify();
+    wake_now();
+    std::vector<peer_repair*> partners;
+    for (const auto& [id, member] : members_) {
+        links_.at(id)->link.notify();
+        if (!plan_.partner || plan_.partner == member->peer().node) {
+            partners.push_back(member);
+        }
+    }
+    for (peer_repair* const each : partners) {
+        each->begin_round(*digest_);
+    }
+    if (std::exchange(offers_busy_, false) && !partners.empty()) {
+        offer_busy(std::move(partners));
+    }
+}
+
+void anti_entropy::receive_digest(net::monotonic_time now, peer_repair& from,
+                                  const codec::state_digest& digest) {
+    if (digest.round > objects_.wall_time() + clock_ahead_max_us) {
+        return;
+    }
+    from.set_digest(digest);
+    const round_plan plan{digest.is_pairwise ? std::optional(from.peer().node) : std::nullopt,
+                          digest.is_thorough, digest.checks_memory};
+    if (digest.round > round_) {
+        begin_round(digest.round, plan);
+    } else if (is_hashing_) {
+        plan_.include({.partner = plan.partner, .checks_memory = plan.checks_memory});
+    } else if (plan_.partner && plan_.partner != from.peer().node) {
+        // This peer's round was superseded by a pairwise round with another peer, so a new round is needed.
+        schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
+    } else if (digest_) {
+        from.compare_roots(*digest_);
+    }
+}
+
+void anti_entropy::offer_busy(std::vector<peer_repair*> ring) {
+    // All nodes go equally far around the ring of ids, so each node of a full mesh gets one offer.
+    std::ranges::sort(ring, {}, [this](const peer_repair* each) {
+        return std::pair(each->peer().node < objects_.self().node, each->peer().node);
+    });
+    next_busy_ = ring[crdt::detail::mix(round_) % ring.size()]->offer_busy(next_busy_);
+}
+
+// --- Links and their tasks.
+
+anti_entropy::linked_peer::linked_peer(anti_entropy& owner, link_id id, const link_peer& peer)
+    : link(owner.context_, id, peer, owner.index_for(peer)),
+      member(peer.is_admin_client() ? nullptr : std::make_unique<peer_repair>(link)),
+      server(link, member != nullptr ? &member->comparison() : nullptr, owner.admin_states_) {}
+
+net::task<> anti_entropy::run() {
+    return net::with_scope(&host_tasks, this);
+}
+
+net::task<> anti_entropy::host_tasks(net::scope& children, anti_entropy* self) {
+    self->tasks_ = &children;
+    const scope_exit at_end([self] { self->tasks_ = nullptr; });
+    children.spawn(self->hashing_.run([self] { return self->run_rounds(); }));
+    if (self->options_.scrub_interval > net::nanoseconds(0)) {
+        children.spawn(self->scrubbing_.run([self] { return self->scrub(); }));
+    }
+    for (net::task<>& each : std::exchange(self->unstarted_, {})) {
+        children.spawn(std::move(each));
+    }
+    co_await net::sleep_until(net::no_deadline);
+}
+
+void anti_entropy::spawn(std::shared_ptr<linked_peer> peer, net::task<> work) {
+    net::task<> supervised = peer->link.supervise(std::move(work));
+    net::task<> owning = run_with_owner(std::move(peer), std::move(supervised));
+    if (tasks_ != nullptr) {
+        tasks_->spawn(std::move(owning));
+    } else {
+        unstarted_.push_back(std::move(owning));
+    }
+}
+
+template <class Request>
+subscription anti_entropy::serve(const wire_method& method) {
+    return context_.calls.serve<Request>(method, [this](const rpc_call& call, Request request) {
+        const std::shared_ptr<linked_peer>& from = links_.at(call.id.link);
+        // A cancelled call stays open until its task has answered. Otherwise, a peer could pile up tasks.
+        context_.calls.on_cancel(call.id, nullptr, true);
+        spawn(from, from->server.answer(call.id, std::move(request)));
+    });
 }
 
 std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr codec::frame_kind all[] = {state_digest,   merkle_request, merkle_reply,
-                                                object_request, object_copies,  object_offer};
+    static constexpr codec::frame_kind all[] = {state_digest, merkle_end, object_offer};
     return all;
 }
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
-    if (peer.is_admin_client()) {
-        admin_links_.try_emplace(link, context_, admin_states_, link,
-                                 peer.is_client() ? partial_index_for(peer) : nullptr);
+    const auto added = std::make_shared<linked_peer>(*this, link, peer);
+    links_.emplace(link, added);
+    if (added->member == nullptr) {
         return;
     }
-    links_.try_emplace(link, context_, link, peer);
-    has_work_ = true;
+    members_.emplace(link, added->member.get());
+    spawn(added, added->member->run());
+    wake_at(now);
     if (regular_due_ == net::no_deadline && options_.interval > net::nanoseconds(0)) {
         regular_due_ = next_interval(now);
         thorough_period_ = period_of(objects_.wall_time());
     }
 }
 
-std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& peer) {
+std::shared_ptr<shared_index> anti_entropy::index_for(const link_peer& peer) {
     constexpr std::size_t partial_indexes_max = 8;
+    if (!peer.is_client()) {
+        return full_index_;
+    }
     std::vector<std::uint64_t> types;
     for (const auto& type : objects_.types().all()) {
         if (std::ranges::binary_search(peer.capabilities.types, type->id())) {
@@ -88,55 +248,61 @@ std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& pe
         return found->second.lock();
     }
     if (types.size() == objects_.types().all().size() || partial_indexes_.size() >= partial_indexes_max) {
-        return nullptr;
+        return full_index_;
     }
-    auto index = std::make_shared<state_index>(objects_, key_, options_.method, types);
+    auto index = std::make_shared<shared_index>(context_.loop, objects_, key_, options_.method, types);
     partial_indexes_.emplace(std::move(types), index);
     return index;
 }
 
-void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    admin_links_.erase(link);
+void anti_entropy::link_down(net::monotonic_time now, link_id link) noexcept {
+    members_.erase(link);
     admin_states_.dequeue(link);
-    active_.erase(link);
-    const crdt::reclaimer::scope deferring(objects_.reclaimer());
-    links_.erase(link);
+    if (const auto closed = links_.extract(link)) {
+        closed.mapped()->link.close();
+        wake_at(now);
+    }
 }
 
 void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
-    has_work_ = true;
-    if (const auto admin = admin_links_.find(link); admin != admin_links_.end()) {
-        return admin->second.receive(frame);
-    }
     const auto found = links_.find(link);
     if (found == links_.end()) {
         return;
     }
-    active_.insert(link);
-    if (frame.kind() != codec::frame_kind::state_digest) {
-        found->second.receive(frame);
-        return;
-    }
-    const auto digest = codec::decode<codec::state_digest>(frame.payload(), frames_);
-    if (digest.round > objects_.wall_time() + clock_ahead_max_us) {
-        return;
-    }
-    found->second.set_digest(digest);
-    const round_plan plan{digest.is_pairwise ? std::optional(found->second.peer().node) : std::nullopt,
-                          digest.is_thorough, digest.checks_memory};
-    if (digest.round > round_) {
-        begin_round(digest.round, plan);
-    } else if (is_hashing_) {
-        plan_.include({.partner = plan.partner, .checks_memory = plan.checks_memory});
-    } else if (plan_.partner && plan_.partner != found->second.peer().node) {
-        // This peer's round was superseded by a pairwise round with another peer, so a new round is needed.
-        schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
-    } else if (digest_) {
-        found->second.compare(*digest_);
+    wake_at(now);
+    peer_repair* const member = found->second->member.get();
+    if (member == nullptr) {
+        if (frame.kind() != codec::frame_kind::state_digest) {
+            throw_error(errc::protocol_violation, "expected only requests from an admin client, found " +
+                                                      std::string(codec::to_string(frame.kind())));
+        }
+        spawn(found->second, found->second->server.describe());
+    } else if (frame.kind() == codec::frame_kind::state_digest) {
+        receive_digest(now, *member, codec::decode<codec::state_digest>(frame, frames_));
+    } else if (frame.kind() == codec::frame_kind::merkle_end) {
+        const auto end = codec::decode<codec::merkle_end>(frame, frames_);
+        member->comparison().end_search(end.round, {end.bits, end.prefix});
+    } else {
+        member->receive(codec::decode<codec::object_offer>(frame, frames_));
     }
 }
 
-// --- Rounds.
+// --- The schedule of rounds.
+
+void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
+    // Called in every turn of the event loop, so the usual case must be fast.
+    if (now < next_tick_ && (!is_asleep_ || revision() == round_revision_)) {
+        return;
+    }
+    report_corrupt_objects(now);
+    follow_up(now);
+    next_tick_ = net::no_deadline;
+    begin_due_rounds(now);
+    out.take_from(context_.out);
+    if (failure_) {
+        std::rethrow_exception(std::exchange(failure_, nullptr));
+    }
+}
 
 std::uint64_t anti_entropy::interval_us() const noexcept {
     const auto us = std::chrono::duration_cast<std::chrono::microseconds>(options_.interval).count();
@@ -156,7 +322,7 @@ void anti_entropy::repair_now() {
 }
 
 bool anti_entropy::repair_now(node_id peer) {
-    if (std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer().node == peer; })) {
+    if (std::ranges::none_of(members_, [&](const auto& each) { return each.second->peer().node == peer; })) {
         return false;
     }
     request_round(peer);
@@ -167,7 +333,7 @@ void anti_entropy::request_round(std::optional<node_id> partner) {
     schedule_round({}, {.partner = partner, .is_thorough = true, .checks_memory = true});
     // Contradictory copies are exchanged in this round, recognized in the next one, and voted on in the third.
     follow_ups_ = 2;
-    request_tick();
+    wake_now();
 }
 
 void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& plan) {
@@ -177,7 +343,6 @@ void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& pla
         extra_plan_.include(plan);
     }
     extra_due_ = std::min(extra_due_, due);
-    has_work_ = true;
 }
 
 std::uint64_t anti_entropy::revision() const noexcept {
@@ -188,7 +353,7 @@ std::uint64_t anti_entropy::revision() const noexcept {
 bool anti_entropy::is_idle() const noexcept {
     return digest_ && !is_hashing_ && extra_due_ == net::no_deadline && revision() == round_revision_ &&
            !index_.has_deferred() &&
-           std::ranges::all_of(links_, [this](const auto& each) { return each.second.matches(*digest_); });
+           std::ranges::all_of(members_, [this](const auto& each) { return each.second->matches(*digest_); });
 }
 
 void anti_entropy::update_sleep(net::monotonic_time now) {
@@ -202,7 +367,7 @@ void anti_entropy::update_sleep(net::monotonic_time now) {
 
 void anti_entropy::begin_due_rounds(net::monotonic_time now) {
     update_sleep(now);
-    if (links_.empty() || is_asleep_) {
+    if (members_.empty() || is_asleep_) {
         return;
     }
     if (!is_open()) {
@@ -233,7 +398,6 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
             plan_.include(plan); // this round takes over the work of the unfinished one
         } else {
             plan_ = plan;
-            checked_ = 0;
         }
         // The rounds that verify a repair are thorough too, but must not send the same collections again.
         const bool begins_period = regular_due_ != net::no_deadline && period_of(round) != thorough_period_;
@@ -247,62 +411,67 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
         round_work_ = index_.work();
         index_.begin_round(plan_.is_thorough);
         is_hashing_ = true;
+        context_.is_hashed = false;
+        changed_.notify();
     }
 }
 
-bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
-    for (auto& [id, admin] : admin_links_) {
-        if (!admin.has_partial_index() && !admin.prepare(bytes_a_turn)) {
+void anti_entropy::follow_up(net::monotonic_time now) {
+    if (members_.empty() || is_hashing_ || is_busy()) {
+        return;
+    }
+    const bool differs = follow_ups_ > 0 && std::ranges::any_of(members_, [](const auto& each) {
+                             return each.second->status().state == agreement::different;
+                         });
+    if (const std::uint64_t repaired = context_.repaired - verified_; repaired > 0) {
+        context_.out.log(net::log_level::info, "repaired",
+                         fmt::format("repaired {} objects that differed from those of peers", repaired),
+                         {{"objects", repaired}});
+        verified_ = context_.repaired;
+    } else if (differs && extra_due_ == net::no_deadline) {
+        --follow_ups_;
+    } else {
+        return;
+    }
+    schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
+}
+
+// --- Damaged memory.
+
+net::task<> anti_entropy::scrub() {
+    const procedure::condition has_objects = [this] {
+        return digest_ && digest_->objects > 0;
+    };
+    for (std::size_t index = 0;;) {
+        co_await scrubbing_.until(has_objects);
+        const net::nanoseconds rest = options_.scrub_interval / static_cast<std::int64_t>(digest_->objects);
+        index = objects_.table().find_present(index);
+        if (index == no_index) {
+            index = 0;
+        } else {
+            while (!prepare_check(index)) {
+                context_.busy += scrubbing_.worked();
+                co_await scrubbing_.yield();
+            }
+            static_cast<void>(is_corrupt(index++));
+        }
+        context_.busy += scrubbing_.worked();
+        // A time that has come already would not let other tasks run.
+        const net::monotonic_time next = net::later(scrubbing_.now(), std::max(rest, net::nanoseconds(1)));
+        co_await scrubbing_.sleep_until(next);
+    }
+}
+
+bool anti_entropy::check_memory(std::size_t& next) {
+    constexpr std::size_t bytes_an_object = 256;
+    for (std::size_t bytes = 0; plan_.checks_memory && next < objects_.indices(); ++next) {
+        if (bytes >= shared_index::bytes_a_turn || !prepare_check(next)) {
             return false;
         }
+        bytes += bytes_an_object + index_.bytes(next);
+        static_cast<void>(is_corrupt(next));
     }
-    if (is_hashing_ && index_.update(bytes_a_turn, round_changes_) && check_memory()) {
-        is_hashing_ = false;
-        if (regular_due_ != net::no_deadline) {
-            const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
-            regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
-        }
-        // The vote on damaged copies needs results from all links, so it uses the previous round's results.
-        if (!plan_.partner && digest_ && !digest_->is_pairwise) {
-            replace_damaged_copies(out);
-        }
-        const state_index::totals all = index_.summary();
-        digest_ = {round_, all.scope, all.objects, all.root};
-        digest_->is_thorough = plan_.is_thorough;
-        digest_->is_pairwise = plan_.partner.has_value();
-        digest_->checks_memory = plan_.checks_memory;
-        for (auto& [id, link] : links_) {
-            if (!plan_.partner || plan_.partner == link.peer().node) {
-                active_.insert(id);
-                link.begin_round(*digest_, out);
-            }
-        }
-        if (std::exchange(offers_busy_, false)) {
-            offer_busy(out);
-        }
-    }
-    // Objects that were erased since the round began have changed the tree, too.
-    if (!is_hashing_ && digest_) {
-        index_.tree().update(bytes_a_turn);
-        return index_.tree().is_up_to_date();
-    }
-    return !is_hashing_;
-}
-
-void anti_entropy::offer_busy(protocol_output& out) {
-    std::vector<repair_link*> ring;
-    for (auto& [id, link] : links_) {
-        if (!plan_.partner || plan_.partner == link.peer().node) {
-            ring.push_back(&link);
-        }
-    }
-    // All nodes go equally far around the ring of ids, so each node of a full mesh gets one offer.
-    std::ranges::sort(ring, {}, [this](const repair_link* each) {
-        return std::pair(each->peer().node < objects_.self().node, each->peer().node);
-    });
-    if (!ring.empty()) {
-        next_busy_ = ring[crdt::detail::mix(round_) % ring.size()]->offer_busy(next_busy_, out);
-    }
+    return true;
 }
 
 bool anti_entropy::is_corrupt(std::size_t index) {
@@ -315,49 +484,36 @@ bool anti_entropy::is_corrupt(std::size_t index) {
     }
     if (had_content) {
         corrupt_.push_back(index);
-        has_work_ = true;
-        request_tick();
+        wake_now();
     }
     return true;
 }
 
-bool anti_entropy::check_memory() {
-    constexpr std::size_t bytes_an_object = 256;
-    for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.indices(); ++checked_) {
-        if (bytes >= bytes_a_turn || !prepare_check(checked_)) {
-            return false;
+void anti_entropy::report_corrupt_objects(net::monotonic_time now) {
+    std::ranges::copy(index_.take_damaged_keys(), std::back_inserter(corrupt_));
+    for (const std::size_t index : std::exchange(corrupt_, {})) {
+        const stored_object* const object = objects_.table().find_at(index);
+        context_.out.log(
+            net::log_level::error, "object_corrupt",
+            fmt::format("the memory of an object has changed by itself: '{}'. It is replaced with a "
+                        "peer's copy. Check the memory of this machine",
+                        object ? object->key() : ""),
+            {{"key", std::string(object ? object->key() : "")}});
+        if (!is_hashing_) {
+            schedule_round(now, {});
         }
-        bytes += bytes_an_object + index_.bytes(checked_);
-        static_cast<void>(is_corrupt(checked_));
     }
-    return true;
 }
 
-net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
-    const std::uint64_t objects = digest_ ? digest_->objects : 0;
-    if (objects == 0 || options_.scrub_interval == net::nanoseconds(0)) {
-        return net::no_deadline;
-    }
-    if (now < scrub_due_) {
-        return scrub_due_;
-    }
-    scrubbed_ = objects_.table().find_present(scrubbed_);
-    if (scrubbed_ == no_index) {
-        scrubbed_ = 0;
-    } else if (!prepare_check(scrubbed_)) {
-        return now;
-    } else {
-        static_cast<void>(is_corrupt(scrubbed_++));
-    }
-    scrub_due_ = net::later(now, options_.scrub_interval / static_cast<std::int64_t>(objects));
-    return scrub_due_;
-}
-
-void anti_entropy::replace_damaged_copies(protocol_output& out) {
+void anti_entropy::replace_damaged_copies() {
+    // The findings about a peer are incomplete while its repair is under way.
+    const auto vote_of = [](peer_repair& member, field_element key_hash) {
+        return member.is_busy() ? std::nullopt : member.comparison().value_hash_of(key_hash);
+    };
     std::set<field_element> key_hashes;
-    for (const auto& [id, link] : links_) {
-        for (const auto& [key_hash, copies] : link.contradictions()) {
-            if (index_.value_hash_of(key_hash) == copies.ours) {
+    for (const auto& [id, member] : members_) {
+        for (const auto& [key_hash, copies] : member->comparison().contradictions()) {
+            if (!member->is_busy() && index_.value_hash_of(key_hash) == copies.ours) {
                 key_hashes.insert(key_hash);
             }
         }
@@ -365,109 +521,24 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
     for (const field_element key_hash : key_hashes) {
         const field_element ours = index_.value_hash_of(key_hash);
         std::vector<std::optional<field_element>> copies{ours};
-        for (const auto& [id, link] : links_) {
-            copies.push_back(link.value_hash_of(key_hash));
+        for (const auto& [id, member] : members_) {
+            copies.push_back(vote_of(*member, key_hash));
         }
         const std::optional<field_element> correct = majority_copy(copies);
         if (!correct || *correct != ours) {
-            out.log(net::log_level::warning, "copies_contradict",
-                    "this node's copy of an object contradicts those of peers" + describe(key_hash) +
-                        (correct ? ": it is replaced, since most nodes have a different copy"
-                                 : ": it is kept, since no copy has a majority"));
+            context_.out.log(net::log_level::warning, "copies_contradict",
+                             "this node's copy of an object contradicts those of peers" + describe(key_hash) +
+                                 (correct ? ": it is replaced, since most nodes have a different copy"
+                                          : ": it is kept, since no copy has a majority"));
         }
-        for (auto& [id, link] : links_) {
-            const std::optional<field_element> theirs = link.value_hash_of(key_hash);
+        for (const auto& [id, member] : members_) {
+            const std::optional<field_element> theirs = vote_of(*member, key_hash);
             if (correct == ours && theirs && *theirs != ours) {
-                link.offer_replacement(key_hash, ours);
+                member->offer_replacement(key_hash, ours);
             } else if (correct && *correct != ours && theirs == correct) {
-                link.fetch_replacement(key_hash, *correct);
+                member->fetch_replacement(key_hash, *correct);
                 break;
             }
-        }
-    }
-}
-
-void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
-    // Called in every turn of the event loop, so the usual case must be fast.
-    if (!has_work_ && now < next_tick_ && (!is_asleep_ || revision() == round_revision_)) {
-        return;
-    }
-    has_work_ = false;
-    next_tick_ = net::no_deadline;
-    wake_at(scrub(now));
-    for (const std::size_t index : std::exchange(corrupt_, {})) {
-        const stored_object* const object = objects_.table().find_at(index);
-        out.log(net::log_level::error, "object_corrupt",
-                fmt::format("the memory of an object has changed by itself: '{}'. It is replaced with a "
-                            "peer's copy. Check the memory of this machine",
-                            object ? object->key() : ""),
-                {{"key", std::string(object ? object->key() : "")}});
-        if (!is_hashing_) {
-            schedule_round(now, {});
-        }
-    }
-    begin_due_rounds(now);
-    const bool has_hashed = hash(now, out);
-    for (const std::size_t index : index_.take_damaged_keys()) {
-        corrupt_.push_back(index);
-        wake_at(now);
-    }
-    if (!has_hashed) {
-        wake_at(now);
-        return;
-    }
-    serve_links(now, out);
-    follow_up(now, out);
-}
-
-void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
-    if (links_.empty() || is_busy()) {
-        return;
-    }
-    const bool differs = follow_ups_ > 0 && std::ranges::any_of(links_, [](const auto& each) {
-                             return each.second.status().state == agreement::different;
-                         });
-    if (repaired_ > verified_) {
-        out.log(net::log_level::info, "repaired",
-                fmt::format("repaired {} objects that differed from those of peers", repaired_ - verified_),
-                {{"objects", repaired_ - verified_}});
-        verified_ = repaired_;
-    } else if (differs && extra_due_ == net::no_deadline) {
-        --follow_ups_;
-    } else {
-        return;
-    }
-    schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
-    wake_at(extra_due_);
-}
-
-void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
-    // Returns true if the link needs another call, even without a frame.
-    const auto serve = [&](link_id id, auto& link) {
-        try {
-            const net::monotonic_time due = link.serve(now, out);
-            wake_at(due);
-            return due != net::no_deadline;
-        } catch (const std::exception& e) {
-            out.fail(id, e.what(), true);
-            return false;
-        }
-    };
-    for (auto id = active_.begin(); digest_ && id != active_.end();) {
-        repair_link& link = links_.at(*id);
-        const std::uint64_t before = link.repaired();
-        const bool has_more = serve(*id, link) || link.is_busy();
-        repaired_ += link.repaired() - before;
-        id = has_more ? std::next(id) : active_.erase(id);
-    }
-    // Members do not wait for the partial index of a client, which may take seconds to build.
-    bool has_hashed = false;
-    for (auto& each : admin_links_) {
-        if (!each.second.has_partial_index() || (!has_hashed && each.second.prepare(bytes_a_turn))) {
-            serve(each.first, each.second);
-        } else {
-            has_hashed = true;
-            wake_at(now);
         }
     }
 }
@@ -480,12 +551,13 @@ std::string anti_entropy::describe(field_element key_hash) const {
 convergence_status anti_entropy::status() const {
     convergence_status all;
     all.objects = digest_ ? digest_->objects : 0;
-    for (const auto& [id, link] : links_) {
-        all.peers.push_back(link.status());
+    for (const auto& [id, member] : members_) {
+        all.peers.push_back(member->status());
     }
     all.root = digest_ ? digest_->root : digest256();
     all.compared_us = digest_ ? digest_->round : 0;
-    all.repaired = repaired_;
+    all.repaired = context_.repaired;
+    all.busy = context_.busy;
     return all;
 }
 

@@ -1,15 +1,20 @@
 // Anti-entropy: compares this node's objects with those of its peers, and repairs differences.
 //
-//   anti_entropy repair(objects, members, options, frames, key);
+//   anti_entropy repair(loop, objects, members, calls, options, frames, key);
 //   node.add(repair);
+//   children.spawn(repair.run());
 //   repair.repair_now();                            // otherwise at intervals
 //
 // Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks their
-// equality in rounds. In each round, all nodes hash their changed objects at the same cluster time (state_index), and
-// send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing
-// objects (difference_search). Both nodes skip objects with changes in flight (ack_exchange::last_change_at). The
-// searching node requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
-// (object_fetcher). A large collection that is never quiet cannot be compared, so it is sent whole now and then.
+// equality in rounds. To follow a difference from its cause to its repair, read these functions:
+// 1. anti_entropy::run_rounds(): all nodes hash their changed objects at the same cluster time (state_index), and send
+//    their Merkle roots to all peers.
+// 2. peer_repair::run(), one for each peer: if the two roots differ, the node with the lower id searches for the
+//    differing objects. It fetches and joins (merges) them, and offers its own copies to the peer.
+// 3. find_differences() is that search, and repair_server answers the calls of both steps.
+//
+// Both nodes skip objects with changes in flight (ack_exchange::last_change_at). A large collection that is never quiet
+// cannot be compared, so it is sent whole now and then.
 //
 // If the shard sleeps when it is idle (ack_exchange::sleeps_when_idle), regular rounds end once all roots are equal.
 // A change, a new link, damaged memory or a peer's round resumes them.
@@ -29,18 +34,21 @@
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
+#include "base/procedure.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "shard/repair/admin_link.hpp"
+#include "shard/repair/peer_repair.hpp"
 #include "shard/repair/repair_link.hpp"
+#include "shard/repair/repair_server.hpp"
 #include "shard/repair/state_index.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -49,11 +57,15 @@ namespace phoenix::replication {
 
 class anti_entropy final : public builtin_protocol {
 public:
-    /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
-    /// `admin_bytes_max` is the state_budget of the objects that admin clients and clients request.
-    anti_entropy(object_store& objects, const ack_exchange& others, const repair_options& options,
-                 const codec::limits& frames, std::span<const std::byte> key,
+    /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
+    /// `key`. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
+    /// errc::invalid_options.
+    anti_entropy(net::loop& owner, object_store& objects, const ack_exchange& others, rpc_service& calls,
+                 const repair_options& options, const codec::limits& frames, std::span<const std::byte> key,
                  std::size_t admin_bytes_max = 0);
+
+    /// Runs the rounds, the checks of memory, and the tasks of all links, until it is cancelled.
+    [[nodiscard]] net::task<> run() override;
 
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "repair"; }
@@ -64,9 +76,7 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
 
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept override {
-        return has_work_ ? net::monotonic_time() : next_tick_;
-    }
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
 
     [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
@@ -87,24 +97,34 @@ public:
 
     /// True while this node searches for differences, or waits for copies of objects.
     [[nodiscard]] bool is_busy() const noexcept {
-        return std::ranges::any_of(active_, [this](link_id id) { return links_.at(id).is_busy(); });
+        return std::ranges::any_of(members_, [](const auto& each) { return each.second->is_busy(); });
     }
 
     /// True if no regular round is planned.
     [[nodiscard]] bool is_asleep() const noexcept {
-        return is_asleep_ || links_.empty() || regular_due_ == net::no_deadline;
+        return is_asleep_ || members_.empty() || regular_due_ == net::no_deadline;
     }
 
     [[nodiscard]] convergence_status status() const;
 
     /// True if the peer is linked, and was equal at its last comparison.
     [[nodiscard]] bool is_equal_to(const crdt::replica_id& peer) const noexcept {
-        return std::ranges::any_of(links_, [&](const auto& each) {
-            return each.second.peer() == peer && each.second.status().state == agreement::equal;
+        return std::ranges::any_of(members_, [&](const auto& each) {
+            return each.second->peer() == peer && each.second->status().state == agreement::equal;
         });
     }
 
 private:
+    /// The parts that belong to one link. Its tasks keep them alive after the link has closed.
+    struct linked_peer {
+        linked_peer(anti_entropy& owner, link_id id, const link_peer& peer);
+
+        repair_link link;
+        /// Null for a client or an admin client.
+        const std::unique_ptr<peer_repair> member;
+        repair_server server;
+    };
+
     struct round_plan {
         /// The only peer that takes part; nothing if all do.
         std::optional<node_id> partner = {};
@@ -119,6 +139,19 @@ private:
             checks_memory = checks_memory || other.checks_memory;
         }
     };
+
+    // --- Tasks.
+
+    [[nodiscard]] static net::task<> host_tasks(net::scope& children, anti_entropy* self);
+    /// Starts a task of a link, at once or when run() begins.
+    void spawn(std::shared_ptr<linked_peer> peer, net::task<> work);
+    template <class Request>
+    [[nodiscard]] subscription serve(const wire_method& method);
+    [[nodiscard]] net::task<> run_rounds();
+    /// Checks the memory of one object after another, and of all within repair_options::scrub_interval.
+    [[nodiscard]] net::task<> scrub();
+
+    // --- The schedule of rounds.
 
     [[nodiscard]] bool is_open() const noexcept { return others_.phase() == codec::node_phase::open; }
 
@@ -138,42 +171,61 @@ private:
     /// Schedules a round in addition to the regular ones.
     void schedule_round(net::monotonic_time due, const round_plan& plan);
     void begin_round(std::uint64_t round, const round_plan& plan);
-    /// Hashes changed objects. Returns true if the index is up to date.
-    bool hash(net::monotonic_time now, protocol_output& out);
-    /// Offers the large collections that are too busy for this round to one peer.
-    void offer_busy(protocol_output& out);
-    /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
-    bool check_memory();
     /// Schedules another round if objects were repaired, or if differences remain after a call of repair_now().
-    void follow_up(net::monotonic_time now, protocol_output& out);
-    /// Answers the peers' requests, and sends this node's own requests.
-    void serve_links(net::monotonic_time now, protocol_output& out);
-    /// Checks the memory of the next object if a check is due. Returns the time of the next check.
-    net::monotonic_time scrub(net::monotonic_time now);
-    /// Finds the damaged copies among contradictory ones by majority vote (anti_entropy.cpp), and starts replacing
-    /// them.
-    void replace_damaged_copies(protocol_output& out);
-    [[nodiscard]] std::string describe(field_element key_hash) const;
-    /// Returns an index of only the types that a client reads. Returns null if it reads all, or if there are too many
-    /// such indexes; in that case, the client finds that the scopes differ.
-    [[nodiscard]] std::shared_ptr<state_index> partial_index_for(const link_peer& peer);
+    void follow_up(net::monotonic_time now);
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
+
+    void wake_now() {
+        wake_at({});
+        request_tick();
+    }
+
+    // --- The steps of a round.
+
+    void receive_digest(net::monotonic_time now, peer_repair& from, const codec::state_digest& digest);
+    /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
+    [[nodiscard]] bool check_memory(std::size_t& next);
+    /// Finds the damaged copies among contradictory ones by majority vote (anti_entropy.cpp), and starts replacing
+    /// them.
+    void replace_damaged_copies();
+    void send_roots();
+    /// Offers the large collections that are too busy for this round to one of the peers.
+    void offer_busy(std::vector<peer_repair*> ring);
+    void report_corrupt_objects(net::monotonic_time now);
+    [[nodiscard]] std::string describe(field_element key_hash) const;
+    /// Returns the index for a link. A client gets one of only the types that it reads, unless there are too many such
+    /// indexes; in that case, the client finds that the scopes differ.
+    [[nodiscard]] std::shared_ptr<shared_index> index_for(const link_peer& peer);
 
     object_store& objects_;
     const ack_exchange& others_;
     repair_options options_;
     codec::limits frames_;
-    state_index index_;
-    repair_context context_;
     std::vector<std::byte> key_;
-    state_budget admin_states_;
+    const std::shared_ptr<shared_index> full_index_;
+    state_index& index_ = full_index_->index;
     /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
-    std::map<std::vector<std::uint64_t>, std::weak_ptr<state_index>> partial_indexes_;
-    std::map<link_id, repair_link> links_;
-    /// The links in `links_` that may have work. All busy ones are among them.
-    std::set<link_id> active_;
-    std::map<link_id, admin_link> admin_links_;
+    std::map<std::vector<std::uint64_t>, std::weak_ptr<shared_index>> partial_indexes_;
+    repair_context context_;
+    state_budget admin_states_;
+    std::map<link_id, std::shared_ptr<linked_peer>> links_;
+    /// The members among `links_`.
+    std::map<link_id, peer_repair*> members_;
+    subscription serving_merkle_;
+    subscription serving_objects_;
+
+    /// Notified when a round begins or has its digest. Unlike the shard's signal, it costs a write nothing.
+    change_signal changed_;
+    const procedure::host host_;
+    procedure hashing_{host_};
+    procedure scrubbing_{host_};
+    /// An exception of a procedure, for the next tick() to throw.
+    std::exception_ptr failure_;
+    /// Null unless run() is active.
+    net::scope* tasks_ = nullptr;
+    std::vector<net::task<>> unstarted_;
+
     /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.
     std::uint64_t round_ = 0;
     /// The number of the last change before this round. Later changes may be missing from the digest.
@@ -189,8 +241,6 @@ private:
     /// True if this round calls offer_busy(); and the index of the object at which that call begins.
     bool offers_busy_ = false;
     std::size_t next_busy_ = 0;
-    /// The index of the next object for check_memory().
-    std::size_t checked_ = 0;
     /// Number of extra rounds that follow_up() may still schedule for the last repair_now().
     int follow_ups_ = 0;
     /// The indices of corrupt objects. The next tick() logs these objects.
@@ -204,15 +254,8 @@ private:
     /// The plan of the round at extra_due_.
     round_plan extra_plan_;
     net::monotonic_time next_tick_{};
-    /// True if the next tick() has work to do, even before next_tick_.
-    bool has_work_ = false;
-    net::monotonic_time scrub_due_{};
-    /// The index of the next object for scrub().
-    std::size_t scrubbed_ = 0;
-    /// The value of `repaired_` when the last verification was scheduled.
+    /// The value of repair_context::repaired when the last verification was scheduled.
     std::uint64_t verified_ = 0;
-    /// Number of objects that were changed by repairs.
-    std::uint64_t repaired_ = 0;
 };
 
 } // namespace phoenix::replication

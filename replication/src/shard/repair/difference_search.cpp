@@ -1,6 +1,5 @@
 #include "shard/repair/difference_search.hpp"
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "shard/repair/difference_server.hpp"
@@ -11,9 +10,11 @@
 #include <bit>
 #include <cmath>
 #include <iterator>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -47,11 +48,86 @@ constexpr std::size_t search_steps_max = std::size_t{1} << 22;
     throw_error(errc::protocol_violation, "comparing objects: " + reason);
 }
 
+/// The ranges that a search has yet to compare, each with the cheapest query that is likely to suffice.
+class search_plan {
+public:
+    struct step {
+        codec::merkle_query query;
+        key_range range;
+        /// If the hashes of the range's subtrees were compared: the length of their prefixes, and a bit for each one
+        /// that differs.
+        unsigned subtree_bits = 0;
+        unsigned subtrees = ~0U;
+        /// The capacity of a sketch.
+        std::size_t capacity = 0;
+
+        /// Steps that can share a request are neighbours in this order.
+        friend auto operator<=>(const step&, const step&) = default;
+    };
+
+    search_plan(const state_index& index, const search_options& options);
+
+    [[nodiscard]] std::size_t size() const noexcept { return steps_.size(); }
+
+    /// Removes the next steps, as many as fit into one request and its reply. Precondition: size() is not 0.
+    [[nodiscard]] std::vector<step> take_steps();
+    [[nodiscard]] codec::merkle_request request_for(const std::vector<step>& steps) const;
+    /// Plans to compare the children whose hashes differ from the peer's.
+    void add_differing_children(const std::vector<step>& parents, std::span<const std::byte> theirs);
+    /// Plans another attempt for the step with this prefix, whose range had too many differences.
+    void add_overflowed(const std::vector<step>& asked, std::uint64_t prefix);
+
+private:
+    /// The number of bytes of each hash that are compared.
+    [[nodiscard]] std::size_t hash_bytes() const noexcept;
+    /// Returns the bytes that a step can take in a request or in its reply, whichever is more.
+    [[nodiscard]] std::size_t bytes_of(const step& next) const noexcept;
+    /// Plans sketches for the `differing` children of a subtree. `density` is the mean number of differences per child.
+    void plan_sketches(const key_range& parent, unsigned differing, double density);
+    /// Plans to compare the children of a step's subtrees.
+    void descend(const step& from);
+
+    const state_index& index_;
+    const search_options& options_;
+    std::set<step> steps_;
+};
+
 } // namespace
 
-difference_search::difference_search(const state_index& index, const key_range& part, double threshold)
-    : index_(index), part_(part), threshold_(threshold) {
-    const step whole{.query = codec::merkle_query::sketch, .range = part, .capacity = key_sketch::capacity};
+net::task<> find_differences(const state_index* ours, search_options options, merkle_call ask,
+                             std::function<void(field_element)> found) {
+    search_plan plan(*ours, options);
+    while (plan.size() > 0) {
+        const std::vector<search_plan::step> steps = plan.take_steps();
+        const codec::merkle_request request = plan.request_for(steps);
+        const codec::merkle_reply reply = co_await ask(request);
+
+        // For `children`, the peer sends its hashes, and this side compares them.
+        if (request.query == codec::merkle_query::children) {
+            plan.add_differing_children(steps, reply.hashes);
+        }
+        // For a sketch or a list, the peer compares. It names the differing objects, unless a range has too many.
+        for (const std::uint64_t name : reply.names) {
+            found(field_element(name));
+        }
+        for (const std::uint64_t prefix : reply.overflowed) {
+            plan.add_overflowed(steps, prefix);
+        }
+        // A faulty peer could claim that every subtree differs, and so fill the memory.
+        if (plan.size() > search_steps_max) {
+            throw_error(
+                errc::limit_exceeded,
+                fmt::format("comparing objects: expected at most {} differing ranges", search_steps_max));
+        }
+    }
+}
+
+// --- Requests.
+
+search_plan::search_plan(const state_index& index, const search_options& options)
+    : index_(index), options_(options) {
+    const step whole{
+        .query = codec::merkle_query::sketch, .range = options.part, .capacity = key_sketch::capacity};
     if (index.has_sketches()) {
         steps_.insert(whole);
     } else {
@@ -59,38 +135,28 @@ difference_search::difference_search(const state_index& index, const key_range& 
     }
 }
 
-// --- Requests.
-
-std::optional<codec::merkle_request> difference_search::ask(const codec::limits& bounds) {
-    PHOENIX_ASSERT(asked_.empty(), "one request is answered before the next", requests_);
-    std::size_t room = std::size_t{bounds.frame_bytes_max} / 4 * 3;
-    while (!steps_.empty() && steps_.begin()->query == codec::merkle_query::list &&
-           bytes_of(*steps_.begin()) > room) {
+std::vector<search_plan::step> search_plan::take_steps() {
+    std::size_t room = std::size_t{options_.frame_bytes_max} / 4 * 3;
+    while (steps_.begin()->query == codec::merkle_query::list && bytes_of(*steps_.begin()) > room) {
         descend(steps_.extract(steps_.begin()).value());
     }
-    if (steps_.empty()) {
-        return std::nullopt;
-    }
-    codec::merkle_request request{.request = ++requests_,
-                                  .query = steps_.begin()->query,
-                                  .bits = static_cast<std::uint8_t>(steps_.begin()->range.bits)};
+    std::vector<step> taken;
     const auto fits = [&](const step& next) {
-        return next.query == request.query && next.range.bits == request.bits && bytes_of(next) <= room &&
-               asked_.size() < codec::merkle_ranges_max;
+        return next.query == taken.front().query && next.range.bits == taken.front().range.bits &&
+               bytes_of(next) <= room && taken.size() < codec::merkle_ranges_max;
     };
     do {
-        const step& next = asked_.emplace_back(steps_.extract(steps_.begin()).value());
-        room -= std::min(room, bytes_of(next));
-        append(next, request);
+        taken.push_back(steps_.extract(steps_.begin()).value());
+        room -= std::min(room, bytes_of(taken.back()));
     } while (!steps_.empty() && fits(*steps_.begin()));
-    return request;
+    return taken;
 }
 
-std::size_t difference_search::hash_bytes() const noexcept {
+std::size_t search_plan::hash_bytes() const noexcept {
     return index_.has_sketches() ? short_hash_bytes : sizeof(digest256);
 }
 
-std::size_t difference_search::bytes_of(const step& next) const noexcept {
+std::size_t search_plan::bytes_of(const step& next) const noexcept {
     if (next.query == codec::merkle_query::children) {
         return merkle_tree::fanout * hash_bytes();
     }
@@ -98,69 +164,57 @@ std::size_t difference_search::bytes_of(const step& next) const noexcept {
         return 8 * (2 * next.capacity + 3);
     }
     const std::size_t listed = index_.tree().size(next.range);
-    return 8 * (listed + difference_server::compared_objects_max(listed));
+    return 8 * (listed + compared_objects_max(listed));
 }
 
-void difference_search::append(const step& next, codec::merkle_request& request) const {
-    request.prefixes.push_back(next.range.prefix);
-    if (next.query == codec::merkle_query::children) {
-        request.hash_bytes = static_cast<std::uint8_t>(hash_bytes());
-    } else if (next.query == codec::merkle_query::sketch) {
-        const key_sketch ours = index_.sketch(next.range);
-        request.capacities.push_back(static_cast<std::uint8_t>(next.capacity));
-        std::ranges::transform(std::span(ours.sums()).first(2 * next.capacity + 1),
-                               std::back_inserter(request.power_sums), &field_element::value);
-    } else {
-        for (const auto& [key_hash, value_hash] : index_.list(next.range)) {
-            request.names.push_back(key_hash.value());
-            request.states.push_back(value_hash.value());
+codec::merkle_request search_plan::request_for(const std::vector<step>& steps) const {
+    codec::merkle_request request{steps.front().query, static_cast<std::uint8_t>(steps.front().range.bits)};
+    for (const step& next : steps) {
+        request.prefixes.push_back(next.range.prefix);
+        if (next.query == codec::merkle_query::children) {
+            request.hash_bytes = static_cast<std::uint8_t>(hash_bytes());
+        } else if (next.query == codec::merkle_query::sketch) {
+            const key_sketch ours = index_.sketch(next.range);
+            request.capacities.push_back(static_cast<std::uint8_t>(next.capacity));
+            std::ranges::transform(std::span(ours.sums()).first(2 * next.capacity + 1),
+                                   std::back_inserter(request.power_sums), &field_element::value);
+        } else {
+            for (const auto& [key_hash, value_hash] : index_.list(next.range)) {
+                request.names.push_back(key_hash.value());
+                request.states.push_back(value_hash.value());
+            }
         }
     }
+    return request;
 }
 
 // --- Replies.
 
-std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& reply) {
-    if (asked_.empty() || reply.request != requests_) {
-        refuse_merkle_reply(fmt::format("expected the reply to request {}, found one to request {}",
-                                        requests_, reply.request));
+void search_plan::add_overflowed(const std::vector<step>& asked, std::uint64_t prefix) {
+    const auto failed = std::ranges::find(asked, key_range{asked.front().range.bits, prefix}, &step::range);
+    if (failed == asked.end() || failed->query == codec::merkle_query::children ||
+        failed->range.bits == deepest_bits) {
+        refuse_merkle_reply(fmt::format(
+            "expected an overflow only of a requested sketch or list, found one of range {}", prefix));
     }
-    const std::vector<step> asked = std::exchange(asked_, {});
-    if (asked.front().query == codec::merkle_query::children) {
-        take_children(asked, reply);
+    if (failed->query == codec::merkle_query::sketch && failed->capacity + 3 <= key_sketch::capacity) {
+        step larger = *failed;
+        larger.capacity = key_sketch::capacity;
+        steps_.insert(larger);
+    } else {
+        descend(*failed);
     }
-    for (const std::uint64_t prefix : reply.overflowed) {
-        const auto failed =
-            std::ranges::find(asked, key_range{asked.front().range.bits, prefix}, &step::range);
-        if (failed == asked.end() || failed->query == codec::merkle_query::children ||
-            failed->range.bits == deepest_bits) {
-            refuse_merkle_reply(fmt::format(
-                "expected an overflow only of a requested sketch or list, found one of range {}", prefix));
-        }
-        if (failed->query == codec::merkle_query::sketch && failed->capacity + 3 <= key_sketch::capacity) {
-            step larger = *failed;
-            larger.capacity = key_sketch::capacity;
-            steps_.insert(larger);
-        } else {
-            descend(*failed);
-        }
-    }
-    if (steps_.size() > search_steps_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("comparing objects: expected at most {} differing ranges", search_steps_max));
-    }
-    return reply.names;
 }
 
-void difference_search::take_children(const std::vector<step>& parents, const codec::merkle_reply& reply) {
+void search_plan::add_differing_children(const std::vector<step>& parents,
+                                         std::span<const std::byte> theirs) {
     const std::size_t children = parents.size() * merkle_tree::fanout;
-    if (reply.hashes.size() != children * hash_bytes()) {
-        refuse_merkle_reply(fmt::format("expected {} bytes of hashes, found {}", children * hash_bytes(),
-                                        reply.hashes.size()));
+    if (theirs.size() != children * hash_bytes()) {
+        refuse_merkle_reply(
+            fmt::format("expected {} bytes of hashes, found {}", children * hash_bytes(), theirs.size()));
     }
     std::vector<unsigned> differing;
     std::size_t equal = children;
-    std::span<const std::byte> theirs = reply.hashes;
     for (const step& parent : parents) {
         const auto ours = index_.tree().children(parent.range);
         unsigned& mask = differing.emplace_back();
@@ -179,7 +233,7 @@ void difference_search::take_children(const std::vector<step>& parents, const co
         const key_range& parent = parents[row].range;
         const double objects = static_cast<double>(index_.tree().size(parent)) / merkle_tree::fanout;
         const bool lists =
-            index_.has_sketches() ? density > threshold_ * objects : objects <= listed_objects_max;
+            index_.has_sketches() ? density > options_.threshold * objects : objects <= listed_objects_max;
         if (!lists && index_.has_sketches() && is_estimated) {
             plan_sketches(parent, differing[row], density);
             continue;
@@ -196,7 +250,7 @@ void difference_search::take_children(const std::vector<step>& parents, const co
     }
 }
 
-void difference_search::plan_sketches(const key_range& parent, unsigned differing, double density) {
+void search_plan::plan_sketches(const key_range& parent, unsigned differing, double density) {
     unsigned more_bits = 0;
     unsigned width = merkle_tree::fanout;
     for (; width > 1 && width * density > sketched_differences_max; width /= 2) {
@@ -211,7 +265,7 @@ void difference_search::plan_sketches(const key_range& parent, unsigned differin
     }
 }
 
-void difference_search::descend(const step& from) {
+void search_plan::descend(const step& from) {
     constexpr unsigned level = merkle_tree::level_bits;
     const unsigned bits = std::max(from.subtree_bits, (from.range.bits + level - 1) / level * level);
     for (unsigned index = 0; index < 1U << (bits - from.range.bits); ++index) {

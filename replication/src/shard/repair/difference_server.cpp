@@ -2,86 +2,109 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <span>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
-void difference_server::begin(codec::merkle_request request) {
-    request_ = std::move(request);
-    reply_ = {.request = request_.request};
-    is_busy_ = request_.query != codec::merkle_query::end;
-    done_ = read_ = 0;
-    found_.clear();
-}
+namespace {
 
-bool difference_server::work() {
-    constexpr std::size_t ranges_a_turn = 8;
-    for (std::size_t left = ranges_a_turn; done_ < request_.prefixes.size() && left > 0; ++done_, --left) {
-        const key_range range{request_.bits, request_.prefixes[done_]};
-        if (request_.query == codec::merkle_query::children) {
-            for (const digest256& hash : index_.tree().children(range)) {
-                reply_.hashes.insert(reply_.hashes.end(), hash.begin(), hash.begin() + request_.hash_bytes);
-            }
-        } else if (!(request_.query == codec::merkle_query::sketch ? compare_sketches(range)
-                                                                   : compare_lists(range))) {
-            reply_.overflowed.push_back(range.prefix);
-        }
-    }
-    return done_ == request_.prefixes.size();
-}
+constexpr std::size_t ranges_a_turn = 8;
 
-bool difference_server::compare_sketches(const key_range& range) {
-    if (!index_.has_sketches()) {
-        return false;
+/// The differences in one range, sorted by key hash; nothing if there are too many.
+using range_differences = std::optional<std::vector<difference>>;
+
+[[nodiscard]] range_differences compare_sketch(const state_index& ours, const key_range& range,
+                                               std::span<const std::uint64_t> power_sums) {
+    if (!ours.has_sketches()) {
+        return std::nullopt;
     }
-    const std::size_t sums = 2 * std::size_t{request_.capacities[done_]} + 1;
     key_sketch::power_sums theirs{};
-    std::ranges::transform(std::span(request_.power_sums).subspan(read_, sums), theirs.begin(),
+    std::ranges::transform(power_sums, theirs.begin(),
                            [](std::uint64_t each) { return field_element(each); });
-    read_ += sums;
+    // Equal objects cancel out, which leaves a sketch of the differences.
     key_sketch sketch(theirs);
-    sketch -= index_.sketch(range);
-    const auto differing = sketch.decode(sums);
+    sketch -= ours.sketch(range);
+    const auto differing = sketch.decode(power_sums.size());
     if (!differing) {
-        return false;
+        return std::nullopt;
     }
+    std::vector<difference> found;
     for (const auto& [key_hash, value_hash] : *differing) {
         // Only the sketch of a faulty peer has other key hashes.
         if (range.contains(tree_key(key_hash))) {
-            found_.push_back({key_hash, value_hash + index_.value_hash_of(key_hash)});
+            found.push_back({key_hash, value_hash + ours.value_hash_of(key_hash)});
         }
     }
-    return true;
+    return found;
 }
 
-bool difference_server::compare_lists(const key_range& range) {
+[[nodiscard]] range_differences compare_list(const state_index& ours, const key_range& range,
+                                             const codec::merkle_request& request) {
+    const auto prefix_of = [&](std::uint64_t name) {
+        return name >> (codec::name_bits - range.bits);
+    };
     std::map<field_element, field_element> theirs;
-    for (; read_ < request_.names.size() && range.contains(tree_key(field_element(request_.names[read_])));
-         ++read_) {
-        theirs.emplace(request_.names[read_], request_.states[read_]);
+    for (const std::uint64_t& name : std::ranges::equal_range(request.names, range.prefix, {}, prefix_of)) {
+        theirs.emplace(name, request.states[static_cast<std::size_t>(&name - request.names.data())]);
     }
-    if (index_.tree().size(range) > compared_objects_max(theirs.size())) {
-        return false;
+    if (ours.tree().size(range) > compared_objects_max(theirs.size())) {
+        return std::nullopt;
     }
-    for (const auto& [key_hash, value_hash] : index_.list(range)) {
+    for (const auto& [key_hash, value_hash] : ours.list(range)) {
         const auto [their, is_missing] = theirs.try_emplace(key_hash);
         if (!is_missing && their->second == value_hash) {
             theirs.erase(their);
         }
     }
+    std::vector<difference> found;
     for (const auto& [key_hash, value_hash] : theirs) {
-        found_.push_back({key_hash, value_hash});
+        found.push_back({key_hash, value_hash});
     }
-    return true;
+    return found;
 }
 
-codec::merkle_reply difference_server::finish() {
-    for (const difference& each : found_) {
-        reply_.names.push_back(each.key_hash.value());
+} // namespace
+
+net::task<codec::merkle_reply> compare_ranges(const state_index* ours, repair_host* host,
+                                              codec::merkle_request request,
+                                              std::function<bool(const difference&)> accept) {
+    codec::merkle_reply reply;
+    std::span<const std::uint64_t> power_sums = request.power_sums;
+    for (std::size_t row = 0; row < request.prefixes.size(); ++row) {
+        if (row > 0 && row % ranges_a_turn == 0) {
+            co_await host->pause();
+        }
+        const key_range range{request.bits, request.prefixes[row]};
+        if (request.query == codec::merkle_query::children) {
+            for (const digest256& hash : ours->tree().children(range)) {
+                reply.hashes.insert(reply.hashes.end(), hash.begin(), hash.begin() + request.hash_bytes);
+            }
+            continue;
+        }
+        range_differences found;
+        if (request.query == codec::merkle_query::sketch) {
+            const std::size_t sums = 2 * std::size_t{request.capacities[row]} + 1;
+            found = compare_sketch(*ours, range, power_sums.first(sums));
+            power_sums = power_sums.subspan(sums);
+        } else {
+            found = compare_list(*ours, range, request);
+        }
+        if (!found) {
+            reply.overflowed.push_back(range.prefix);
+            continue;
+        }
+        for (const difference& each : *found) {
+            if (accept(each)) {
+                reply.names.push_back(each.key_hash.value());
+            } else {
+                ++reply.left_out;
+            }
+        }
     }
-    is_busy_ = false;
-    return std::move(reply_);
+    co_return reply;
 }
 
 } // namespace phoenix::replication

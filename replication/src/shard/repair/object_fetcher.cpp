@@ -1,15 +1,18 @@
 #include "shard/repair/object_fetcher.hpp"
 
-#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/codec/detail/rpc_messages.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
+
+#include "shard/store/slice_assembly.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <span>
-#include <string_view>
 #include <system_error>
 #include <utility>
 
@@ -29,43 +32,85 @@ constexpr std::size_t objects_a_request = 512;
     return !copy->join_if_new(mine.bytes(), nullptr);
 }
 
-} // namespace
-
-bool object_fetcher::prepare() {
-    for (std::size_t at = 0; asked_ == 0 && at < std::min(wanted_.size(), objects_a_request); ++at) {
-        if (wanted_object& wanted = wanted_[at]; !wanted.is_checked) {
-            const std::optional<std::size_t> index = index_.find(field_element(wanted.key_hash));
-            if (index && !index_.prepare_check(*index)) {
-                return false;
-            }
-            wanted.is_checked = true;
+/// Returns the slice at `offset` (codec::object_copies::is_sliced), and advances `offset` to the next one.
+[[nodiscard]] std::vector<std::byte> read_slice(const std::deque<std::byte>& slices, std::size_t& offset) {
+    const auto read = [&](std::uint64_t size) {
+        const std::size_t left = slices.size() - offset;
+        if (size > left) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected {} more bytes of a slice, found {}", size, left));
         }
-    }
-    return true;
+        const auto first = slices.begin() + static_cast<std::ptrdiff_t>(offset);
+        offset += size;
+        return std::vector<std::byte>(first, first + static_cast<std::ptrdiff_t>(size));
+    };
+    const std::vector<std::byte> size = read(sizeof(std::uint64_t));
+    return read(crdt::byte_reader(size).read_fixed64());
 }
 
-std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bounds, std::uint64_t settled) {
-    if (asked_ > 0 || wanted_.empty()) {
-        return std::nullopt;
-    }
-    codec::object_request request{
-        .request = ++requests_, .names = {}, .digests = {}, .offset = parts_.size()};
-    if (parts_.empty()) {
-        settled_ = settled;
-    }
-    const std::size_t most = std::min<std::size_t>(objects_a_request, bounds.frame_bytes_max / 32);
-    asked_ = parts_.empty() ? std::min(wanted_.size(), most) : 1;
-    const std::size_t digest_bytes_max = bounds.frame_bytes_max / 2;
-    std::size_t digest_bytes = 0;
-    for (std::size_t at = 0; at < asked_; ++at) {
-        request.names.push_back(wanted_[at].key_hash);
-        request.digests.push_back(parts_.empty() ? digest_of(wanted_[at]) : std::vector<std::byte>());
-        digest_bytes += request.digests.back().size();
-        if (digest_bytes > digest_bytes_max) {
-            // The digest that exceeds the limit is left out, so the peer sends this object whole.
-            request.digests.back().clear();
-            asked_ = at + 1;
+} // namespace
+
+net::task<std::vector<object_fetcher::outcome>> object_fetcher::fetch_some(objects_call ask) {
+    co_await check_memory();
+    settled_ = host_.last_settled();
+    const codec::object_request request = next_request();
+    const downloaded_objects received = co_await download_objects(ask, request);
+
+    std::vector<outcome> outcomes;
+    for (const codec::object_copy& copy : received.copies) {
+        const std::uint64_t key_hash = wanted_.front().key_hash;
+        try {
+            if (copy.type != 0 && index_.key_hash_of(copy.type, copy.key) != field_element(key_hash)) {
+                throw_error(errc::protocol_violation,
+                            "expected the object that was requested, found another");
+            }
+            if (received.slices.empty()) {
+                outcomes.push_back(join(copy));
+            } else {
+                const outcome joined = co_await join_slices(copy, received.slices);
+                outcomes.push_back(joined);
+            }
+        } catch (const std::system_error& e) {
+            throw std::system_error(e.code(), "repairing objects: " +
+                                                  describe_invalid(objects_.types(), copy.type, copy.key, e));
         }
+        wanted_.pop_front();
+        wanted_keys_.erase(key_hash);
+    }
+    co_return outcomes;
+}
+
+// --- Requests.
+
+net::task<> object_fetcher::check_memory() {
+    for (std::size_t at = 0; at < std::min(wanted_.size(), objects_a_request); ++at) {
+        while (!wanted_[at].is_checked) {
+            const std::optional<std::size_t> index = index_.find(field_element(wanted_[at].key_hash));
+            wanted_[at].is_checked = !index || index_.prepare_check(*index);
+            if (!wanted_[at].is_checked) {
+                co_await host_.pause();
+            }
+        }
+    }
+}
+
+codec::object_request object_fetcher::next_request() {
+    ++requests_;
+    const std::size_t count =
+        std::min({wanted_.size(), objects_a_request, std::size_t{bounds_.frame_bytes_max} / 32});
+    const std::size_t digest_bytes_max = bounds_.frame_bytes_max / 2 - codec::rpc_reply::overhead_bytes;
+    codec::object_request request;
+    std::size_t digest_bytes = 0;
+    for (std::size_t at = 0; at < count && digest_bytes <= digest_bytes_max; ++at) {
+        request.names.push_back(wanted_[at].key_hash);
+        request.digests.push_back(digest_of(wanted_[at]));
+        digest_bytes += request.digests.back().size();
+    }
+    if (digest_bytes > digest_bytes_max) {
+        // The digest that exceeds the limit is left out, so the peer sends this object whole.
+        request.digests.back().clear();
+    } else if (digest_bytes == 0) {
+        request.digests.clear();
     }
     return request;
 }
@@ -84,201 +129,121 @@ std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
     return digest.take();
 }
 
-std::vector<difference> object_fetcher::take(const codec::object_copies& answer) {
-    if (asked_ == 0 || answer.request != requests_ || answer.copies.size() > asked_) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("repairing objects: expected the answer to request {} for {} objects, found "
-                                "{} objects for request {}",
-                                requests_, asked_, answer.copies.size(), answer.request));
-    }
-    asked_ = 0;
-    std::vector<difference> joined;
-    if (answer.total == 0) {
-        parts_.clear();
-        for (const codec::object_copy& each : answer.copies) {
-            joined.push_back(join_checked(each));
-        }
-    } else if (take_part(answer)) {
-        codec::object_copy copy = answer.copies.front();
-        if (answer.is_sliced) {
-            begin_slices(copy);
-        } else {
-            const std::vector<std::byte> whole(parts_.begin(), parts_.end());
-            parts_.clear();
-            copy.state = whole;
-            joined.push_back(join_checked(copy));
-        }
-    }
-    return joined;
-}
+// --- Copies.
 
-bool object_fetcher::take_part(const codec::object_copies& answer) {
-    const codec::object_copy& part = answer.copies.front();
-    if (answer.offset != parts_.size()) {
-        // The earlier parts belong to a state of the object that the peer no longer has.
-        parts_.clear();
-        return false;
-    }
-    parts_.insert(parts_.end(), part.state.begin(), part.state.end());
-    return parts_.size() == answer.total;
-}
-
-void object_fetcher::expect_requested(const codec::object_copy& copy) {
-    if (copy.type != 0 &&
-        index_.key_hash_of(copy.type, key_text(copy.key)) != field_element(wanted_.front().key_hash)) {
-        throw_error(errc::protocol_violation, "expected the object that was requested, found another");
-    }
-}
-
-void object_fetcher::begin_slices(const codec::object_copy& copy) {
-    expect_requested(copy);
-    arrival_ = arrival{
-        copy.type, std::string(key_text(copy.key)), copy.hash, {objects_, copy.type, key_text(copy.key)}};
-    const std::optional<std::size_t> known = index_.find(field_element(wanted_.front().key_hash));
-    if (known && objects_.at(*known).type().id() == copy.type) {
-        arrival_->is_corrupt = index_.is_corrupt(*known);
-        arrival_->had_content = index_.value_hash(*known) != field_element();
-        if (arrival_->is_corrupt || wanted_.front().why == purpose::replace) {
-            arrival_->replacement = objects_.at(*known).type().create(arrival_->key);
-        }
-    }
-}
-
-std::vector<std::byte> object_fetcher::read_slice() {
-    const auto read = [this](std::uint64_t size) {
-        const std::size_t left = parts_.size() - arrival_->offset;
-        if (size > left) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("expected {} more bytes of a slice, found {}", size, left));
-        }
-        const auto first = parts_.begin() + static_cast<std::ptrdiff_t>(arrival_->offset);
-        arrival_->offset += size;
-        return std::vector<std::byte>(first, first + static_cast<std::ptrdiff_t>(size));
-    };
-    const std::vector<std::byte> size = read(sizeof(std::uint64_t));
-    return read(crdt::byte_reader(size).read_fixed64());
-}
-
-std::vector<difference> object_fetcher::join_slice() {
-    const crdt::reclaimer::scope deferring(objects_.reclaimer());
-    arrival& copy = *arrival_;
-    if (copy.offset < parts_.size()) {
-        try {
-            const std::vector<std::byte> slice = read_slice();
-            if (copy.replacement != nullptr) {
-                objects_.stage(*copy.replacement, copy.type, slice);
-            } else {
-                copy.slices.add(objects_, slice);
-                copy.has_changed = copy.offset == parts_.size() && copy.slices.finish(objects_).has_value();
-            }
-        } catch (const std::system_error& e) {
-            const std::string reason = describe_invalid(objects_.types(), copy.type, copy.key, e);
-            arrival_.reset();
-            parts_.clear();
-            throw std::system_error(e.code(), "repairing objects: " + reason);
-        }
-        return {};
-    }
-    if (copy.replacement != nullptr && !try_replace()) {
-        return {};
-    }
-    const wanted_object wanted = wanted_.front();
-    const difference result{field_element(wanted.key_hash), field_element(copy.hash)};
-    repaired_ += copy.has_changed ? 1 : 0;
-    if (wanted.why == purpose::exchange && copy.had_content) {
-        offers_.push_back(wanted.key_hash);
-    }
-    wanted_.pop_front();
-    wanted_keys_.erase(wanted.key_hash);
-    arrival_.reset();
-    parts_.clear();
-    return {result};
-}
-
-bool object_fetcher::try_replace() {
-    arrival& copy = *arrival_;
+object_fetcher::outcome object_fetcher::join(const codec::object_copy& copy) {
     wanted_object& wanted = wanted_.front();
-    const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
-    if (!known || objects_.at(*known).changed() > settled_) {
-        return true;
-    }
-    if (!copy.is_corrupt && !copy.own.is_done) {
-        const stored_object& object = objects_.at(*known);
-        crdt::byte_writer mine;
-        if (object.is_large(copy.own.purpose)) {
-            object.slice(copy.own)->write_state(mine);
-            copy.own.adapt(mine.size());
-        } else {
-            object.write_state(mine);
-            copy.own.is_done = true;
-        }
-        if (objects_.stage(*copy.replacement, copy.type, mine.bytes())) {
-            // The peer's copy lacks some of this node's changes, so it is joined instead.
-            wanted.why = purpose::exchange;
-            copy.replacement.reset();
-            copy.offset = 0;
-        }
-        return false;
-    }
-    if (copy.is_corrupt || wanted.correct == copy.hash) {
-        objects_.restore(std::move(copy.replacement));
-        index_.set_replaced(*known);
-        copy.has_changed = true;
-    }
-    return true;
-}
-
-difference object_fetcher::join_checked(const codec::object_copy& copy) {
-    const std::string_view key = key_text(copy.key);
-    try {
-        expect_requested(copy);
-        return join(copy);
-    } catch (const std::system_error& e) {
-        throw std::system_error(e.code(), "repairing objects: " +
-                                              describe_invalid(objects_.types(), copy.type, key, e));
-    }
-}
-
-difference object_fetcher::join(const codec::object_copy& copy) {
-    wanted_object wanted = wanted_.front();
-    wanted_.pop_front();
-    wanted_keys_.erase(wanted.key_hash);
-    const difference result{field_element(wanted.key_hash), field_element(copy.hash)};
+    outcome result{{field_element(wanted.key_hash), field_element(copy.hash)}};
     const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
     const stored_object* object = known ? &objects_.at(*known) : nullptr;
     if (copy.type != 0) {
-        const std::string_view key = key_text(copy.key);
         const bool is_corrupt = known && index_.is_corrupt(*known);
         if (wanted.why == purpose::replace && known && !is_corrupt && !is_contained(*object, copy.state)) {
             // The peer's copy lacks some of this node's changes. Replacing the local copy would lose these changes.
             wanted.why = purpose::exchange;
         }
-        const bool is_replaced =
-            is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known);
-        if (is_replaced && object->changed() <= settled_) {
-            objects_.restore(copy.type, key, copy.state);
+        const bool is_damaged = is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash);
+        if (is_damaged && find_replaceable() != nullptr) {
+            objects_.restore(copy.type, copy.key, copy.state);
             object = &objects_.at(*known);
             index_.set_replaced(*known);
-            ++repaired_;
+            result.is_repaired = true;
         } else if (is_corrupt || wanted.why == purpose::replace) {
             // One of the two copies has changed, or the peer lacks some local changes. The next round decides again.
             return result;
-        } else if (const auto changed = objects_.join_state(copy.type, key, copy.state)) {
+        } else if (const auto changed = objects_.join_state(copy.type, copy.key, copy.state)) {
             object = &objects_.at(*changed);
-            ++repaired_;
+            result.is_repaired = true;
         }
     }
     // A needless offer costs only a digest, whereas hashing a large collection here would stall the loop.
-    if (wanted.why == purpose::exchange && object != nullptr &&
-        (object->is_large(crdt::slice_purpose::hash) || index_.hash(*object).value() != copy.hash)) {
-        offers_.push_back(wanted.key_hash);
-    }
+    result.needs_offer =
+        wanted.why == purpose::exchange && object != nullptr &&
+        (object->is_large(crdt::slice_purpose::hash) || index_.hash(*object).value() != copy.hash);
     return result;
 }
 
-std::vector<std::uint64_t> object_fetcher::take_offers() noexcept {
-    std::ranges::sort(offers_);
-    return std::exchange(offers_, {});
+net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::object_copy& copy,
+                                                               const std::deque<std::byte>& slices) {
+    wanted_object& wanted = wanted_.front();
+    outcome result{{field_element(wanted.key_hash), field_element(copy.hash)}};
+    const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
+    const bool is_known = known && objects_.at(*known).type().id() == copy.type;
+    const bool is_corrupt = is_known && index_.is_corrupt(*known);
+    const bool had_content = is_known && index_.value_hash(*known) != field_element();
+
+    std::unique_ptr<stored_object> replacement;
+    std::optional<slice_assembly> assembly;
+    // Freeing a large collection at once would stall the loop.
+    const scope_exit at_end([&] {
+        const crdt::reclaimer::scope deferring(objects_.reclaimer());
+        replacement.reset();
+        assembly.reset();
+    });
+
+    if (is_corrupt || (is_known && wanted.why == purpose::replace)) {
+        replacement = objects_.at(*known).type().create(copy.key);
+        for (std::size_t offset = 0; offset < slices.size();) {
+            co_await host_.pause();
+            const crdt::reclaimer::scope deferring(objects_.reclaimer());
+            objects_.stage(*replacement, copy.type, read_slice(slices, offset));
+        }
+        bool would_lose_changes = false;
+        if (!is_corrupt) {
+            would_lose_changes = co_await lacks_local_changes(*replacement, copy.type);
+        }
+        if (would_lose_changes) {
+            wanted.why = purpose::exchange;
+        } else {
+            const stored_object* const own = find_replaceable();
+            result.is_repaired = own != nullptr && (is_corrupt || wanted.correct == copy.hash);
+            if (result.is_repaired) {
+                const crdt::reclaimer::scope deferring(objects_.reclaimer());
+                const std::size_t index = own->index();
+                objects_.restore(std::move(replacement));
+                index_.set_replaced(index);
+            }
+            co_return result;
+        }
+    }
+
+    assembly.emplace(objects_, copy.type, copy.key);
+    for (std::size_t offset = 0; offset < slices.size();) {
+        co_await host_.pause();
+        const crdt::reclaimer::scope deferring(objects_.reclaimer());
+        assembly->add(objects_, read_slice(slices, offset));
+        result.is_repaired = offset == slices.size() && assembly->finish(objects_).has_value();
+    }
+    result.needs_offer = wanted.why == purpose::exchange && had_content;
+    co_return result;
+}
+
+net::task<bool> object_fetcher::lacks_local_changes(stored_object& replacement, std::uint64_t type) {
+    for (crdt::slice_cursor cursor{crdt::slice_purpose::transfer}; !cursor.is_done;) {
+        co_await host_.pause();
+        const stored_object* const own = find_replaceable();
+        if (own == nullptr) {
+            break;
+        }
+        const crdt::reclaimer::scope deferring(objects_.reclaimer());
+        crdt::byte_writer mine;
+        if (own->is_large(cursor.purpose)) {
+            own->slice(cursor)->write_state(mine);
+            cursor.adapt(mine.size());
+        } else {
+            own->write_state(mine);
+            cursor.is_done = true;
+        }
+        if (objects_.stage(replacement, type, mine.bytes())) {
+            co_return true;
+        }
+    }
+    co_return false;
+}
+
+const stored_object* object_fetcher::find_replaceable() const {
+    const std::optional<std::size_t> index = index_.find(field_element(wanted_.front().key_hash));
+    return index && objects_.at(*index).changed() <= settled_ ? &objects_.at(*index) : nullptr;
 }
 
 } // namespace phoenix::replication

@@ -85,6 +85,9 @@ public:
     bool update(std::size_t bytes = std::numeric_limits<std::size_t>::max(),
                 std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
 
+    /// Returns the totals::scope that the next update() will establish.
+    [[nodiscard]] std::uint64_t find_scope() const;
+
     // --- The functions below describe the store as of the last update() that returned true.
 
     /// Returns the total work that update() has done so far, in the unit of its parameter `bytes`.
@@ -210,7 +213,6 @@ private:
     };
 
     void erasing(const stored_object& object) noexcept override;
-    [[nodiscard]] std::uint64_t find_scope() const;
     /// Returns false if there was more to hash than the budget allows.
     bool hash_changed(budget& left, std::uint64_t changes);
     /// Hashes the large objects that have stopped changing. Returns false if the budget is spent.
