@@ -88,10 +88,11 @@ class Link:
         require(hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")), "wrong proof: compare the secrets")
         self.incoming = Gmac(mac(b"phoenix acceptor records"))
 
-        self.send("Welcome", software="peer.py", frameBytesMax=FRAME_BYTES_MAX, windowBytes=2 * FRAME_BYTES_MAX,
-                  typeIds=sorted(type_ids))
+        limits = schema.LimitsT()
+        limits.frameBytesMax = FRAME_BYTES_MAX
+        self.send("Welcome", software="peer.py", frames=limits, windowBytes=2 * FRAME_BYTES_MAX, typeIds=sorted(type_ids))
         self.welcome = decode("Welcome", self._expect("Welcome"))
-        self.frame_bytes_max = self.welcome.frameBytesMax
+        self.frame_bytes_max = self.welcome.frames.frameBytesMax
 
     def close(self):
         self.input.close()

@@ -248,7 +248,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
     BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
-    BOOST_TEST(named == 72);
+    BOOST_TEST(named == 65);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {

@@ -110,10 +110,6 @@ private:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
         case kind::keyspace_frames:
             return alter_envelope(frame);
-        case kind::rpc_request:
-            return maybe_alter(with_altered_body<codec::rpc_request>(frame));
-        case kind::rpc_reply:
-            return maybe_alter(with_altered_body<codec::rpc_reply>(frame));
         case kind::batch:
         case kind::transfer_objects:
             // Few frames are so large that the node itself sends fragments.
@@ -124,7 +120,12 @@ private:
         }
     }
 
-    [[nodiscard]] codec::frame maybe_alter(const codec::frame& frame) {
+    [[nodiscard]] codec::frame maybe_alter(codec::frame frame) {
+        if (frame.kind() == kind::rpc_request) {
+            frame = with_altered_body<codec::rpc_request>(frame);
+        } else if (frame.kind() == kind::rpc_reply) {
+            frame = with_altered_body<codec::rpc_reply>(frame);
+        }
         return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
     }
 

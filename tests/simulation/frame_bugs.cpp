@@ -54,7 +54,9 @@ struct frame_lie {
                        is_column) &&
                    has_sound_mark(payload);
         }
-        return false;
+        // A blind change of a body can hit the same columns.
+        return field == "rpc_reply.body" && has_sound_mark(payload) &&
+               replication::key_text(payload).find("phoenix.objects") != std::string_view::npos;
     }
 
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.

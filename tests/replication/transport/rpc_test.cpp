@@ -237,6 +237,24 @@ BOOST_AUTO_TEST_CASE(a_method_serves_exactly_its_set_of_callers) {
     BOOST_TEST((served == std::vector{node_id(2), node_id(codec::admin_node)}));
 }
 
+BOOST_AUTO_TEST_CASE(only_a_call_without_a_timeout_has_none_at_its_receiver) {
+    constexpr link_id link{1};
+    rpc_protocol calls(1, {});
+    calls.link_up({}, link, {.replica = {2, 1}});
+    std::vector<net::nanoseconds> timeouts;
+    const subscription serving = calls.serve<codec::rpc_value>(
+        {"echo"}, [&](const rpc_call& call, const auto&) { timeouts.push_back(call.timeout); });
+    for (const net::nanoseconds timeout : {no_timeout, net::nanoseconds(0)}) {
+        calls.start<codec::rpc_value>(link, {"echo"}, codec::rpc_value{}, timeout, [](const auto&) {});
+    }
+    protocol_output out;
+    calls.tick({}, out);
+    for (const auto& [to, frame] : out.frames) {
+        calls.receive({}, link, frame);
+    }
+    BOOST_TEST((timeouts == std::vector{no_timeout, net::nanoseconds(1)}));
+}
+
 BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) {
     constexpr link_id link{1};
     rpc_protocol calls(1, {});
