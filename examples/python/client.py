@@ -41,7 +41,7 @@ class Client:
         self.is_complete = False
         self.partial_state = b""  # the beginning of a state that continues in the next frame
         self.overtaken = None  # during a repair: the names of the objects that have arrived since it began
-        self.frames, self.calls, self.requests = count(1), count(1), count(1)
+        self.frames, self.calls = count(1), count(1)
         self.link = Link(address, cluster, secret, self.types)
         self.link.send("ClientSubscribe", wholeStates=True)
         while not self.is_complete:
@@ -110,9 +110,9 @@ class Client:
         else:
             self.objects.pop(name, None)
 
-    def _call(self, method, table, **fields):
+    def _call(self, method, table, timeout_ns=CALL_TIMEOUT_NS, **fields):
         """Returns the rpc_reply. Only one call is open at a time, so the next reply is the right one."""
-        self.link.send("RpcRequest", id=next(self.calls), method=method, timeoutNs=CALL_TIMEOUT_NS,
+        self.link.send("RpcRequest", id=next(self.calls), method=method, timeoutNs=timeout_ns,
                        body=encode(table, fields))
         return self._wait_for("RpcReply")
 
@@ -137,10 +137,14 @@ class Client:
             if self.overtaken is not None:
                 self.overtaken.add(name)
 
+    def _query(self, method, request_table, reply_table, **fields):
+        reply = self._call(method, request_table, timeout_ns=0, **fields)
+        require(reply.outcome == 0, f"the member has refused {method}: {reply.reason.decode(errors='replace')}")
+        return decode(reply_table, bytes(reply.body))
+
     def _ask(self, query, bits, prefix, **fields):
-        self.link.send("MerkleRequest", request=next(self.requests), query=query, bits=bits, prefixes=[prefix],
-                       **fields)
-        return self._wait_for("MerkleReply")
+        return self._query("phoenix.merkle", "MerkleRequest", "MerkleReply", query=query, bits=bits, prefixes=[prefix],
+                           **fields)
 
     def _descend(self, bits, prefix):
         """Yields the names of the objects that differ in a subtree."""
@@ -162,9 +166,7 @@ class Client:
         """Replaces an object by the member's copy. Returns False if the object has arrived by itself meanwhile."""
         state = b""
         while True:
-            self.link.send("ObjectRequest", request=next(self.requests), names=[name], digestEnds=[0],
-                           offset=len(state))
-            copy = self._wait_for("ObjectCopies")
+            copy = self._query("phoenix.objects", "ObjectRequest", "ObjectCopies", names=[name], offset=len(state))
             state = state[:copy.offset] + bytes(copy.states)
             if len(state) >= copy.total:
                 break

@@ -14,7 +14,7 @@ import phoenix_generated as schema
 
 schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmetic can round to a float.
 
-WIRE_VERSION = 10
+WIRE_VERSION = 11
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
@@ -23,8 +23,7 @@ TIMEOUT_SECONDS = 10
 # The kinds of frames on each lane, by the names of their tables.
 CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 33,
            "ClientSubscribe": 147, "ClientAck": 149}
-BULK = {"MerkleRequest": 188, "MerkleReply": 189, "ObjectRequest": 190, "ObjectCopies": 191,
-        "ClientObjects": 148, "RpcRequest": 35, "RpcReply": 36}
+BULK = {"ClientObjects": 148, "RpcRequest": 35, "RpcReply": 36}
 KINDS = CONTROL | BULK
 TABLES = {kind: table for table, kind in KINDS.items()}
 

@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(a_batch_trace_needs_a_batch_number_and_ids_and_fits_into_th
 }
 
 BOOST_AUTO_TEST_CASE(a_request_for_objects_must_name_at_least_one) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.request = 1, .offset = 1}),
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.offset = 1}),
                     "object_request.names: expected at least one name"));
 }
 
@@ -245,7 +245,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 35);
-    BOOST_TEST(named == 62);
+    BOOST_TEST(named == 59);
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_optional_kinds_are_free) {

@@ -3,10 +3,10 @@
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/frame_reader.hpp>
 #include <phoenix/codec/detail/frame_shortener.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
+#include <phoenix/codec/detail/generated/rpc.hpp>
 #include <phoenix/codec/detail/keyspace_messages.hpp>
-#include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/codec/detail/reflection.hpp>
-#include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
@@ -116,10 +116,6 @@ private:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
         case kind::keyspace_frames:
             return alter_envelope(frame);
-        case kind::rpc_request:
-            return maybe_alter(with_altered_body<codec::rpc_request>(frame));
-        case kind::rpc_reply:
-            return maybe_alter(with_altered_body<codec::rpc_reply>(frame));
         case kind::batch:
         case kind::transfer_objects:
             // Few frames are so large that the node itself sends fragments.
@@ -130,7 +126,12 @@ private:
         }
     }
 
-    [[nodiscard]] codec::frame maybe_alter(const codec::frame& frame) {
+    [[nodiscard]] codec::frame maybe_alter(codec::frame frame) {
+        if (frame.kind() == kind::rpc_request) {
+            frame = with_altered_body<codec::rpc_request>(frame);
+        } else if (frame.kind() == kind::rpc_reply) {
+            frame = with_altered_body<codec::rpc_reply>(frame);
+        }
         return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
     }
 

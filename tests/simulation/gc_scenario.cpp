@@ -8,12 +8,12 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "base/batch_vector.hpp"
+#include "base/builtin_protocol.hpp"
 #include "cluster/membership.hpp"
 #include "cluster_run.hpp"
 #include "forgetter.hpp"

@@ -1,8 +1,8 @@
 #include "members_judge.hpp"
 
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "cluster/membership.hpp"
 
 namespace phoenix::simulation {

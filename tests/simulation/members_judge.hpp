@@ -7,9 +7,10 @@
 
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/admin.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
+
+#include "base/builtin_protocol.hpp"
 
 #include <cstdint>
 #include <map>

@@ -1,4 +1,4 @@
-#include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 
 #include <state_generated.h>
 

@@ -1,5 +1,5 @@
-#include <phoenix/codec/detail/rpc_messages.hpp>
-#include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/codec/detail/generated/rpc.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/inspection.hpp>
 

@@ -3,7 +3,7 @@
 //   const std::string why = find_mismatch({"node 1", mine}, {"node 2", theirs});
 #pragma once
 
-#include <phoenix/codec/detail/data_format.hpp>
+#include <phoenix/codec/detail/generated/common.hpp>
 
 #include <cstddef>
 #include <span>

@@ -7,7 +7,7 @@
 // fails without it. All times are relative to the node's present cluster time, and positive if they are ahead of it.
 #pragma once
 
-#include <phoenix/codec/detail/clock_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 
 #include <chrono>
 #include <cstddef>

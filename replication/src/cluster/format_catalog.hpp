@@ -8,7 +8,7 @@
 // These rows travel and are stored with the member list, ahead of any data that depends on them. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/data_format.hpp>
+#include <phoenix/codec/detail/generated/common.hpp>
 
 #include <cstdint>
 #include <functional>

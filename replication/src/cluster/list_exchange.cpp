@@ -1,10 +1,10 @@
 #include "cluster/list_exchange.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "cluster/holder_record.hpp"
 #include "cluster/list_rules.hpp"
 

@@ -18,10 +18,10 @@
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/admin.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "cluster/member_source.hpp"
 
 #include <chrono>

@@ -12,8 +12,8 @@
 // alone decides who is a member. Not thread-safe.
 #pragma once
 
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/list_messages.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include "base/batch_vector.hpp"

@@ -10,10 +10,10 @@
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/batch_vector.hpp"
+#include "base/builtin_protocol.hpp"
 #include "cluster/departure_rules.hpp"
 
 #include <cstdint>

@@ -2,11 +2,11 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/rpc.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "base/options_check.hpp"
 #include "keyspace/inspection.hpp"
 #include "keyspace/keyspace_machine.hpp"

@@ -4,10 +4,11 @@
 // levels and the features that placed objects lack. Use the service only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
+
+#include "base/builtin_protocol.hpp"
 
 #include <cstdint>
 #include <functional>

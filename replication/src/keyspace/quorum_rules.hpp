@@ -10,7 +10,7 @@
 // For each rule, tests/models/holders.py shows a schedule that fails without it.
 #pragma once
 
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <cstddef>

@@ -1,9 +1,9 @@
 #include "node/optional_parts.hpp"
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "base/options_check.hpp"
 #include "transport/protocol_host.hpp"
 

@@ -1,4 +1,4 @@
-#include <phoenix/codec/detail/trace_messages.hpp>
+#include <phoenix/codec/detail/generated/trace.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/telemetry.hpp>

@@ -19,7 +19,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/compressor.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>

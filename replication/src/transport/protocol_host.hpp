@@ -13,10 +13,10 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "transport/session.hpp"
 
 #include <array>

@@ -1,7 +1,7 @@
 // A member sends frames that are well-formed, but wrong. It must harm only its own links.
 #include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/detail/delta_messages.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/presence_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/replication/consistency.hpp>

@@ -2,10 +2,10 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/testing.hpp>
 
 #include "../from_environment.hpp"
+#include "base/builtin_protocol.hpp"
 #include "member_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

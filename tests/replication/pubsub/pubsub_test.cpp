@@ -1,10 +1,10 @@
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
+#include "base/builtin_protocol.hpp"
 #include "cluster/member_source.hpp"
 #include "services/pubsub/packet_inbox.hpp"
 

@@ -1,5 +1,5 @@
 // Tests of proposals, reads, watches and leases in Raft groups. Nodes run with simulated networks and disks.
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>

@@ -1,5 +1,5 @@
 // The tracer alone: the frames that it sends, and its handling of unusual frames.
-#include <phoenix/codec/detail/trace_messages.hpp>
+#include <phoenix/codec/detail/generated/trace.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "services/tracing/write_tracer.hpp"

@@ -1,5 +1,5 @@
 // Tests calls between nodes on simulated machines, and the protocol alone against a faulty peer.
-#include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -253,6 +253,24 @@ BOOST_AUTO_TEST_CASE(cancelled_calls_that_the_handler_still_holds_count_towards_
         calls.receive({}, link, codec::encode(codec::rpc_cancel{id}));
     }
     BOOST_TEST(held == 2);
+}
+
+BOOST_AUTO_TEST_CASE(only_a_call_without_a_timeout_has_none_at_its_receiver) {
+    constexpr link_id link{1};
+    rpc_protocol calls(1, {});
+    calls.link_up({}, link, {.replica = {2, 1}});
+    std::vector<net::nanoseconds> timeouts;
+    const subscription serving = calls.serve<codec::rpc_value>(
+        {"echo"}, [&](const rpc_call& call, const auto&) { timeouts.push_back(call.timeout); });
+    for (const net::nanoseconds timeout : {no_timeout, net::nanoseconds(0)}) {
+        calls.start<codec::rpc_value>(link, {"echo"}, codec::rpc_value{}, timeout, [](const auto&) {});
+    }
+    protocol_output out;
+    calls.tick({}, out);
+    for (const auto& [to, frame] : out.frames) {
+        calls.receive({}, link, frame);
+    }
+    BOOST_TEST((timeouts == std::vector{no_timeout, net::nanoseconds(1)}));
 }
 
 BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) {

@@ -15,7 +15,7 @@
 // file, and the class `client` follows them.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>

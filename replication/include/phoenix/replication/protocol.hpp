@@ -16,7 +16,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>

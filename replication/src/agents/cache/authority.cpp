@@ -141,8 +141,8 @@ net::monotonic_time authority::tick(net::monotonic_time now) {
             next = std::min(next, link.next_ask);
         } else {
             shared_.calls->start<codec::cache_promise>(
-                id, promise_method, codec::cache_promise_request{view_, shared_.lease},
-                net::nanoseconds::max(), std::bind_front(&authority::receive_answer, this, id, view_, now));
+                id, promise_method, codec::cache_promise_request{view_, shared_.lease}, no_timeout,
+                std::bind_front(&authority::receive_answer, this, id, view_, now));
         }
     }
     return next;

@@ -98,7 +98,7 @@ std::shared_ptr<cache_client::shared_get> cache_client::share_get(const std::str
     open->sent = shared_.now();
     gets_.emplace(std::pair(*link, key), open);
     const codec::cache_request request{.key = key, .wait = shared_.lease};
-    shared_.calls->start<codec::cache_reply>(*link, shared_.method(), request, net::nanoseconds::max(),
+    shared_.calls->start<codec::cache_reply>(*link, shared_.method(), request, no_timeout,
                                              std::bind_front(&cache_client::finish_get, this, *link, key));
     return open;
 }

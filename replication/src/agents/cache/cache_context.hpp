@@ -1,7 +1,7 @@
 // The state that the parts of a cache_service share.
 #pragma once
 
-#include <phoenix/codec/detail/cache_messages.hpp>
+#include <phoenix/codec/detail/generated/cache.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>

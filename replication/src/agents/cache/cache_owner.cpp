@@ -87,7 +87,7 @@ void cache_owner::revoke(const std::string& key) {
             }
         };
         shared_.calls->start<codec::rpc_value>(holder, revoke_method, codec::cache_revocation{key},
-                                               net::nanoseconds::max(), release);
+                                               no_timeout, release);
     }
 }
 

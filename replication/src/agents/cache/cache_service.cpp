@@ -1,14 +1,14 @@
 #include "agents/cache/cache_service.hpp"
 
-#include <phoenix/codec/detail/cache_messages.hpp>
+#include <phoenix/codec/detail/generated/cache.hpp>
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/rpc.hpp>
 
 #include "agents/cache/cache_client.hpp"
 #include "agents/cache/cache_owner.hpp"
 #include "agents/cache/cache_store.hpp"
+#include "base/builtin_protocol.hpp"
 #include "base/options_check.hpp"
 #include "cluster/membership.hpp"
 

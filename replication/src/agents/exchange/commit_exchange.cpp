@@ -1,11 +1,11 @@
 #include "agents/exchange/commit_exchange.hpp"
 
-#include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 #include <phoenix/config.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/rpc.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <algorithm>

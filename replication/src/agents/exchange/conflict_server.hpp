@@ -8,7 +8,7 @@
 // the server only on the loop's thread.
 #pragma once
 
-#include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>

@@ -1,8 +1,9 @@
 #include "agents/exchange/schema_exchange.hpp"
 
-#include <phoenix/codec/detail/state_messages.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
 #include <phoenix/replication/error.hpp>
+
+#include "base/builtin_protocol.hpp"
 
 #include <fmt/format.h>
 

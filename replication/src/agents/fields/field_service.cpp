@@ -6,7 +6,6 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -14,6 +13,7 @@
 #include "agents/fields/field_cell.hpp"
 #include "agents/fields/tier_backend.hpp"
 #include "agents/fields/value_register.hpp"
+#include "base/builtin_protocol.hpp"
 #include "base/format_rules.hpp"
 #include "cluster/member_source.hpp"
 #include "keyspace/shard_settings.hpp"

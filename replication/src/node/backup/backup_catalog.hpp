@@ -1,7 +1,7 @@
 // The parts of a node that take part in backups and restores.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/backup.hpp>

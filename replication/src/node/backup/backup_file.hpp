@@ -4,7 +4,7 @@
 // that was cut off. docs/internals/files.md lists their contents.
 #pragma once
 
-#include <phoenix/codec/detail/data_format.hpp>
+#include <phoenix/codec/detail/generated/common.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>

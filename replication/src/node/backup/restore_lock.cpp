@@ -2,9 +2,9 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/rpc.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "cluster/membership.hpp"
 #include "node/backup/backup_catalog.hpp"
 #include "transport/rpc_service.hpp"

@@ -4,9 +4,9 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "cluster/membership.hpp"
 
 #include <cstdint>

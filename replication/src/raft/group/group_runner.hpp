@@ -3,7 +3,7 @@
 // The cost of a loop turn depends on the number of groups that have work, not on the total number of groups.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>

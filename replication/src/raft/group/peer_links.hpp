@@ -11,7 +11,7 @@
 // A route through another node (relay_routes.hpp) counts as a link, and is used in place of the direct ones.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/raft/group.hpp>

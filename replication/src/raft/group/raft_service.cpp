@@ -1,18 +1,18 @@
 #include "raft/group/raft_service.hpp"
 
 #include <phoenix/codec/compression.hpp>
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "base/options_check.hpp"
 #include "cluster/member_source.hpp"
 #include "raft/group/group_metrics.hpp"

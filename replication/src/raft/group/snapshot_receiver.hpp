@@ -1,7 +1,7 @@
 // Receives the snapshot of a group from its leader, and passes it to the `snapshot_store` for installation.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>

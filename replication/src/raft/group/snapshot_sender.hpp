@@ -4,7 +4,7 @@
 // sender skips these bytes. It waits for answers as long as the link is up: a slow disk is no reason to start over.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>

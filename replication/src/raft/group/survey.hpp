@@ -7,7 +7,7 @@
 // All answers were given after the survey was constructed. They tell nothing about nodes without a link.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>

@@ -1,7 +1,7 @@
 // Conversions between the messages of raft/core and those of the wire protocol.
 #pragma once
 
-#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include "raft/consensus/message.hpp"

@@ -7,7 +7,7 @@
 // Each link fills a new store. Readers keep the previous store until the new one is complete. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
 #include "services/client/copy_reader.hpp"

@@ -1,7 +1,7 @@
 // The interface through which client_server.hpp reaches its node.
 #pragma once
 
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/type_registry.hpp>

@@ -3,7 +3,7 @@
 // The member keeps copies of the objects that its clients follow, and passes their writes on. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>

@@ -8,12 +8,12 @@
 // Nothing of a client outlives its link. Without subscribers, the protocol does not observe the store. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "base/state_budget.hpp"
 #include "services/client/client_host.hpp"
 #include "services/client/copy_stream.hpp"

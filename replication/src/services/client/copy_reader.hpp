@@ -6,7 +6,7 @@
 // The functions throw errc::protocol_violation or crdt::decode_error. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
 #include <cstdint>

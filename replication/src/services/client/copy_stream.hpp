@@ -10,8 +10,8 @@
 // each one when the window has room. So a slow client gets fewer states, and needs no more memory. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 
 #include "services/client/copy_source.hpp"
 #include "services/client/topic_set.hpp"

@@ -7,7 +7,7 @@
 // Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 
 #include "services/client/client_keyspace.hpp"
 #include "services/client/copy_source.hpp"

@@ -1,7 +1,7 @@
 // The method with which a client asks its member to change an object.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
 
 #include "transport/rpc_protocol.hpp"
 

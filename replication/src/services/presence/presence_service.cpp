@@ -2,11 +2,11 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/rpc.hpp>
 
+#include "base/builtin_protocol.hpp"
 #include "base/pacing.hpp"
 
 #include <fmt/format.h>
@@ -614,7 +614,7 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
     }
     request.owner = to_wire(id);
     owner.asked = calls_->start<codec::presence_page>(
-        *best, presence_fetch_method, request, net::nanoseconds::max(),
+        *best, presence_fetch_method, request, no_timeout,
         std::bind_front(&presence_service::receive_page, this, *best, id));
     owner.reserved_bytes = bytes;
     owner.is_refused = false;

@@ -7,7 +7,7 @@
 // therefore waits for those before it, and one that arrives too late is dropped. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/pubsub_messages.hpp>
+#include <phoenix/codec/detail/generated/pubsub.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/pubsub.hpp>
 

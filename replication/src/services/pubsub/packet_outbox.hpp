@@ -7,7 +7,7 @@
 // Small messages share packets. A large one is a packet of its own, which all outboxes share. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/pubsub_messages.hpp>
+#include <phoenix/codec/detail/generated/pubsub.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/pubsub.hpp>
 

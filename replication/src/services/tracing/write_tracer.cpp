@@ -1,6 +1,6 @@
 #include "services/tracing/write_tracer.hpp"
 
-#include <phoenix/codec/detail/trace_messages.hpp>
+#include <phoenix/codec/detail/generated/trace.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 

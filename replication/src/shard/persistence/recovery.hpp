@@ -8,7 +8,7 @@
 // but no peer, run() throws. Use the class only on the loop's thread.
 #pragma once
 
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/storage/journal_reader.hpp>

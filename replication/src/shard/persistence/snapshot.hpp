@@ -19,7 +19,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>

@@ -8,19 +8,18 @@
 #pragma once
 
 #include <phoenix/codec/detail/batch.hpp>
-#include <phoenix/codec/detail/cache_messages.hpp>
-#include <phoenix/codec/detail/client_messages.hpp>
-#include <phoenix/codec/detail/clock_messages.hpp>
 #include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/generated/cache.hpp>
+#include <phoenix/codec/detail/generated/client.hpp>
+#include <phoenix/codec/detail/generated/membership.hpp>
+#include <phoenix/codec/detail/generated/pubsub.hpp>
+#include <phoenix/codec/detail/generated/raft.hpp>
+#include <phoenix/codec/detail/generated/rpc.hpp>
+#include <phoenix/codec/detail/generated/state.hpp>
+#include <phoenix/codec/detail/generated/trace.hpp>
 #include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/list_messages.hpp>
-#include <phoenix/codec/detail/member_messages.hpp>
 #include <phoenix/codec/detail/object_part.hpp>
 #include <phoenix/codec/detail/presence_messages.hpp>
-#include <phoenix/codec/detail/pubsub_messages.hpp>
-#include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/codec/detail/repair_messages.hpp>
-#include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
-#include <phoenix/codec/detail/state_messages.hpp>
-#include <phoenix/codec/detail/trace_messages.hpp>

@@ -25,7 +25,7 @@ inline constexpr std::uint64_t no_secret = 2;
 /// The node id that all admin clients use. An admin client is a program that only inspects objects.
 inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
 /// The node id that all clients use. A client is an admin client that may also subscribe and write
-/// (client_messages.hpp).
+/// (codec/schema/client.fbs).
 inline constexpr std::uint64_t client_node = admin_node - 1;
 
 /// True for the ids of admin clients, including clients. No member has such an id.
