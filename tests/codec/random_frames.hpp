@@ -229,6 +229,9 @@ inline void mend(clock_readings& message, random_frames& /*from*/) {
 
 inline void mend(raft_member_list& message, random_frames& /*from*/) {
     sort_by(message.rows, &list_row::node);
+    for (list_row& row : message.rows) {
+        row.disks = row.checked_members = 0;
+    }
 }
 
 inline void mend(field_schema& message, random_frames& /*from*/) {

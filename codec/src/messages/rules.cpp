@@ -155,6 +155,12 @@ void check(const clock_readings& message, const limits& /*bounds*/) {
 
 void check(const raft_member_list& message, const limits& /*bounds*/) {
     check_list_rows("raft_member_list.rows", message.rows);
+    for (const list_row& row : message.rows) {
+        // These belong to requests, and the checksum of a list does not cover them.
+        if (row.disks != 0 || row.checked_members != 0) {
+            refuse("raft_member_list.rows", "neither disks nor checked_members", row.node);
+        }
+    }
 }
 
 void check(const list_request& message, const limits& /*bounds*/) {

@@ -135,7 +135,7 @@ net::task<codec::frame> admin_client::next_answer(codec::frame_kind expected) {
             co_return frame;
         }
         if (frame.kind() == codec::frame_kind::bye) {
-            throw session_closed(codec::decode<codec::bye>(frame.payload(), connection_->node.frames));
+            throw session_closed(codec::decode<codec::bye>(frame.payload(), {}));
         }
         if (frame.kind() == codec::frame_kind::ping) {
             const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->node.frames);

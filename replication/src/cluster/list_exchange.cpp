@@ -555,7 +555,7 @@ std::string list_exchange::handover_obstacle() const {
     text = "too few members have all data of this node";
     for (const node_id node : others_->other_members()) {
         if (!others_->members().has_all_for(node, self_)) {
-            text += fmt::format("; node {} lacks a type or has lower limits", node);
+            text += fmt::format("; node {} lacks a type", node);
         }
     }
     for (const node_id node : other_disks()) {

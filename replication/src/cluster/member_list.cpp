@@ -256,7 +256,7 @@ node_id member_list::find_without(std::uint64_t type) const noexcept {
     return 0;
 }
 
-node_id member_list::find_absent() const noexcept {
+node_id member_list::find_skipped() const noexcept {
     if (!excluded().empty()) {
         return excluded().front();
     }

@@ -98,8 +98,9 @@ public:
     /// Returns a listed node that does not know a type; 0 if there is none.
     [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept;
 
-    /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
-    [[nodiscard]] node_id find_absent() const noexcept;
+    /// Returns a node that barriers skip although it may return: one that is excluded, or removed but not for good.
+    /// Returns 0 if there is none. A member that is merely unreachable is not skipped.
+    [[nodiscard]] node_id find_skipped() const noexcept;
     /// Returns the nodes outside `heard` (ascending) if they may be the only ones with a write that a majority has
     /// confirmed; otherwise none. The majority may have included removed nodes, and nodes that have lost the write
     /// since: those that codec::member::may_lack_writes(), and `doubted`, which need not be a member.

@@ -57,7 +57,7 @@ public:
     [[nodiscard]] virtual std::string missing_peers() const = 0;
 
     /// Refuses all further writes, and returns a vector that covers everything that the node has. Returns nothing while
-    /// some changes are too large to be sent, or cannot be put into batches yet (shard/rejoin/uncovered_objects.hpp).
+    /// some changes cannot be put into batches yet (shard/rejoin/uncovered_objects.hpp).
     /// Also returns nothing during a reload, and while the node's disk has changes that the reload has not brought
     /// back.
     [[nodiscard]] virtual std::optional<batch_vector> refuse_writes() = 0;

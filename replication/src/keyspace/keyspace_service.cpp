@@ -230,7 +230,7 @@ void keyspace_service::observe_node(net::monotonic_time now) {
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
     shared.is_leaving = parts_->leaving != leaving_step::none;
     shared.is_stopping = others_->phase() == codec::node_phase::stopping;
-    shared.is_retiring =
+    shared.gives_up_shards =
         shared.is_stopping || shared.node.is_fenced() || parts_->leaving == leaving_step::done;
     shared.member_types.clear();
     for (const auto& [node, row] : list.rows()) {

@@ -29,7 +29,7 @@ inline constexpr std::uint64_t barrier_operation = 1;
 /// Returns the error that a reply names, or else `fallback`.
 [[nodiscard]] std::error_code cause_of(const codec::keyspace_reply& reply, errc fallback) noexcept;
 
-/// Shortens the text of the error to the limits of the link, and answers a call.
+/// Shortens the text of the error to the limits, and answers a call.
 void send_reply(const service_state& shared, call_id call, codec::keyspace_reply reply);
 
 } // namespace phoenix::replication::detail

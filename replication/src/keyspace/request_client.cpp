@@ -165,7 +165,7 @@ std::optional<link_id> request_client::choose(const keyspace_machine& space, std
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
             const bool is_responsive = !shared_.calls->is_overdue(link) &&
                                        !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
-            ranked.emplace_back(is_responsive, is_healthy, peer.theirs.is_holder,
+            ranked.emplace_back(is_responsive, is_healthy, peer.theirs.is_assigned,
                                 score_of(space.id(), shard, peer.node), link);
         }
     }

@@ -65,8 +65,8 @@ struct service_state {
     bool has_started = false;
     /// True if the node is about to leave the member list. Its shards then move to other members.
     bool is_leaving = false;
-    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its shards.
-    bool is_retiring = false;
+    /// True if the node is stopping, was fenced, or has asked to be taken off the list.
+    bool gives_up_shards = false;
     bool is_stopping = false;
 
     // --- Output, which the next tick passes on.

@@ -27,7 +27,7 @@ struct shard_peer {
     [[nodiscard]] bool has_data() const noexcept { return theirs.stage >= codec::copy_stage::loading; }
 
     [[nodiscard]] bool is_loaded_replica() const noexcept {
-        return theirs.stage == codec::copy_stage::loaded && theirs.is_holder;
+        return theirs.stage == codec::copy_stage::loaded && theirs.is_assigned;
     }
 };
 

@@ -56,7 +56,8 @@ const shard_peer* shard_quorum::find_peer(node_id node) const {
 
 bool shard_quorum::is_open(node_id node) const {
     if (node == self()) {
-        return copy_.data().progress().has_opened() && !copy_.is_incomplete() && !space_.shared.is_retiring;
+        return copy_.data().progress().has_opened() && !copy_.is_incomplete() &&
+               !space_.shared.gives_up_shards;
     }
     const shard_peer* const peer = find_peer(node);
     return peer != nullptr && peer->theirs.stage == codec::copy_stage::loaded;
@@ -190,7 +191,7 @@ void shard_quorum::advance(net::monotonic_time now) {
 
 void shard_quorum::mark_former_replicas(net::monotonic_time now) {
     const auto is_ready = [this](node_id node) {
-        return may_confirm(node) && is_open(node) && (node == self() || find_peer(node)->theirs.is_holder);
+        return may_confirm(node) && is_open(node) && (node == self() || find_peer(node)->theirs.is_assigned);
     };
     const auto ready = static_cast<std::size_t>(std::ranges::count_if(replicas_, is_ready));
     if (ready < std::min(space_.majority(), replicas_.size())) {
@@ -200,7 +201,7 @@ void shard_quorum::mark_former_replicas(net::monotonic_time now) {
     std::erase_if(former, [this](node_id node) {
         const shard_peer* const peer = find_peer(node);
         return std::ranges::binary_search(replicas_, node) || standing_of(node) == standing::retiring ||
-               (peer != nullptr && peer->theirs.is_holder);
+               (peer != nullptr && peer->theirs.is_assigned);
     });
     // A former replica keeps the place of each one that has not enrolled yet. More counted copies than replicas would
     // make the quorums larger, and fewer would leave no room for a failure.

@@ -5,6 +5,7 @@
 //
 // Each step to the right but the first and the third follows a *round*: a barrier (shard/progress/barriers.hpp), after
 // which the copies that have answered have this copy's record and data on their disks, and this copy has theirs.
+// A barrier may skip a failed disk, so is_written_back() checks the disks itself.
 //
 // - **Enrolling.** An open replica enters the record, and confirms writes once a quorum has answered a round.
 // - **Retiring.** Once a new replica confirms, a replica marks the one that it replaces. A first round collects the writes
@@ -54,8 +55,8 @@ public:
     /// True if this node is recorded as a holder, and knows the others. The first call asks Raft for that.
     [[nodiscard]] bool is_recorded();
 
-    /// True if this closed copy will have all confirmed writes once it has joined everything that its channels lead to.
-    /// A cache gives up if it `is_late`.
+    /// True if this closed copy will have all confirmed writes that still exist, once it has joined everything that its
+    /// channels lead to. A cache gives up if it `is_late`.
     [[nodiscard]] bool may_open(bool is_late);
 
     /// True if the last decision of this copy of a cache was made without evidence.

@@ -30,23 +30,30 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 
 // --- When a copy may serve.
 //
+// A *copy* is a shard's data on one node. A *replica* is a node to which the member list assigns the shard, and a
+// *holder* is any node that may have a copy (cluster/holder_record.hpp). A copy is *counted* while a confirmed write may
+// rely on it, and a *quorum* of counted copies overlaps every majority that has confirmed one (quorum_rules.hpp).
+//
 // **A copy serves reads and writes if it is open, and its node is responsible for the shard.** Otherwise, the caller is
-// sent elsewhere. A replica is responsible. A former replica stands in while it is still *counted* (it may have
-// confirmed writes: quorum_rules.hpp) and sees no open replica, so that a move causes no outage. No node is
-// responsible while it stops or leaves the cluster, or once it has begun to hand its copy over.
+// sent elsewhere. A replica is responsible. A former replica stands in while it is counted and sees no open replica, so
+// that a move causes no outage. No node is responsible once it has begun to hand its copy over, or while it stops, is
+// fenced, or has asked for its removal, which is the last step of leaving.
 //
-// **A copy opens once it has caught up with the copies that it can reach, and has evidence that it lacks no confirmed
-// write.** Every copy begins closed. The evidence depends on its past:
+// **A copy opens once it has caught up with the copies that it can reach, and has evidence that it lacks no durable
+// write that still exists.** Every copy begins closed, and stays so until the node's ordinary objects have loaded. The
+// evidence depends on the copy's past:
 //
-// - *After a restart with an intact disk*, a counted copy is its own evidence, as in Raft. It waits for absent members
-//   only until the load timeout, to fetch the writes that were not durable yet.
-// - *After a move*, the new copy has nothing. It needs the answers of a quorum of the counted copies, or of all holders
-//   (shard_quorum::may_open). It waits for them without a limit, unless the keyspace is a cache.
-// - *After an emptied or damaged disk*, or a restart without one, it needs the same. This copy may have confirmed
+// - *After a restart with an intact disk*, a counted copy is its own evidence, as in Raft. It may have lost writes that
+//   it had confirmed only in memory. To fetch these, it waits until all members have announced the same placement, but
+//   only until the load timeout. If the other copies with such a write are cut off, a majority read can miss it.
+// - *After a move*, the new copy has nothing. It needs the answers of a quorum, or of all holders
+//   (shard_quorum::may_open). In the second case, it opens with whatever has survived, which may be nothing. It waits
+//   without a limit, unless the keyspace is a cache (keyspace_options::is_cache).
+// - *After an emptied or damaged disk*, or a restart without a disk, it needs the same. This copy may have confirmed
 //   writes that it has lost. If it opened at once, it could complete a majority in which no copy has them.
 //
 // An open copy closes again if it turns out to be stale (shard/rejoin/rejoiner.hpp). So does one that may have
-// missed confirmed writes, such as a retired copy whose node becomes a replica again.
+// missed confirmed writes, such as a copy that is no longer counted, and whose node becomes a replica again.
 //
 // **Serving is not confirming.** At the level `local`, the serving copy answers alone, and may lag. For any other
 // level, it counts copies (request_server::count):
@@ -58,14 +65,15 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 //
 // The ordinary objects have a copy on every node, and simpler rules. The node's own program may read and write them
 // even while it loads. The copy serves clients, and counts towards a read barrier, only once it has caught up
-// (shard/progress/loading.hpp). Without data of its own, it needs evidence for that, too (start_evidence.hpp).
+// (shard/progress/loading.hpp). Without data of its own, it needs evidence for that, too (start_evidence.hpp),
+// unless its start is lenient.
 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && is_responsible();
 }
 
 bool shard_replica::is_responsible() const noexcept {
-    if (space_.shared.is_retiring || is_departing()) {
+    if (space_.shared.gives_up_shards || is_departing()) {
         return false;
     }
     return is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer());
@@ -96,7 +104,7 @@ void shard_replica::reassign(net::monotonic_time now) {
     const service_state& shared = space_.shared;
     replicas_ = space_.assigned[number_];
     const bool was_replica =
-        std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
+        std::exchange(is_replica_, shared.has_started && !shared.gives_up_shards &&
                                        std::ranges::binary_search(replicas_, shared.self.node));
     if (copy_ == nullptr || copy_->data().is_stopping()) {
         return;
@@ -203,7 +211,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         if (was_loading && copy_->data().is_current()) {
             end_loading();
         }
-        due = std::min({due, space_.shared.is_retiring ? net::no_deadline : identity_.renewal_due(),
+        due = std::min({due, space_.shared.gives_up_shards ? net::no_deadline : identity_.renewal_due(),
                         is_removal_due_ ? next_removal_ : net::no_deadline, quorum_->next_tick(now),
                         was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
     }
@@ -275,7 +283,7 @@ void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shar
 void shard_replica::watch_identity(net::monotonic_time now) {
     replication::detail::shard& data = copy_->data();
     // The node finds out whether another process runs with its id, and the earlier one retires.
-    if (space_.shared.is_retiring) {
+    if (space_.shared.gives_up_shards) {
         return;
     }
     const node_id self = data.self().node;
@@ -374,7 +382,7 @@ std::optional<link_id> shard_replica::choose_source() const {
     // A former replica is preferred: it has no requests to serve, and each moving shard has a different one.
     std::optional<std::tuple<copy_stage, bool, std::uint64_t, link_id>> best;
     for (const auto& [link, peer] : peers_) {
-        const std::tuple rank(peer.theirs.stage, !peer.theirs.is_holder,
+        const std::tuple rank(peer.theirs.stage, !peer.theirs.is_assigned,
                               score_of(space_.id, number_, peer.node), link);
         if (peer.has_data() && (!best || rank > *best)) {
             best = rank;
@@ -454,7 +462,7 @@ void shard_replica::warn_of_absent_holders() {
 
 bool shard_replica::must_keep_copy() const noexcept {
     // A node that has not started may not know its shards yet.
-    if (is_replica_ || !space_.shared.has_started || space_.shared.is_retiring) {
+    if (is_replica_ || !space_.shared.has_started || space_.shared.gives_up_shards) {
         return true;
     }
     // A confirmed write may rely on a counted copy. If that were dropped, a majority could answer without the write.
@@ -528,7 +536,7 @@ void shard_replica::drop_copy(net::monotonic_time now) {
 void shard_replica::update_members(net::monotonic_time now) {
     const service_state& shared = space_.shared;
     is_removal_due_ = false;
-    if (!shared.has_started || shared.is_retiring) {
+    if (!shared.has_started || shared.gives_up_shards) {
         return;
     }
     for (const node_id node : replicas_) {
@@ -703,9 +711,9 @@ codec::announced_copy shard_replica::describe() const noexcept {
     }
     const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
     return {.shard = number_,
-            .stage =
-                stage() == copy_stage::loaded && space_.shared.is_retiring ? copy_stage::stopping : stage(),
-            .is_holder = is_replica_,
+            .stage = stage() == copy_stage::loaded && space_.shared.gives_up_shards ? copy_stage::stopping
+                                                                                    : stage(),
+            .is_assigned = is_replica_,
             .serves = serves(),
             .incarnation = incarnation_,
             .equal_replicas = static_cast<std::uint8_t>(equal),

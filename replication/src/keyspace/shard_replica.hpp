@@ -160,7 +160,8 @@ private:
     /// Precondition: this node has a copy.
     [[nodiscard]] bool is_responsible() const noexcept;
 
-    /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
+    /// Returns the stage for local decisions, in which an incomplete copy counts as absent. describe() adds the stages
+    /// `incomplete` and `stopping` for the announcement.
     [[nodiscard]] codec::copy_stage stage() const noexcept;
     [[nodiscard]] codec::announced_copy describe() const noexcept;
 
@@ -237,6 +238,9 @@ private:
     //   filling -> erasing    this node is no longer a replica
     //   filled  -> erasing    the same, and the replicas have everything
     //   erasing -> no_copy    the drop is durable; at once without a disk
+    //
+    // Peers see a `filling` copy as codec::copy_stage::empty, and a `filled` one as `loading` or `loaded` (open). A filled
+    // copy need not have objects. Its `standing` in the quorums is independent of all this.
     std::variant<no_copy, filling, filled, erasing> life_;
     /// Exists in the stages `filling` and `filled`, until detach(). Shared with its task, once `is_running_`.
     std::shared_ptr<shard_copy> copy_;

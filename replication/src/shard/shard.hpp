@@ -140,7 +140,8 @@ public:
 
     [[nodiscard]] bool is_stopping() const noexcept { return phase() == codec::node_phase::stopping; }
 
-    /// False while the objects may be incomplete or outdated. The rules are at the top of keyspace/shard_replica.cpp.
+    /// False while the objects may be incomplete or outdated. The ordinary shard then serves no clients. For a placed
+    /// shard, shard_replica::serves() decides that.
     [[nodiscard]] bool is_current() const noexcept {
         return progress().has_opened() && !is_loading() && !delta_.rejoin().is_stale() && !is_fenced_;
     }

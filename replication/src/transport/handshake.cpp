@@ -85,7 +85,7 @@ void handshake::check_invariants() const {
 
 std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
-        auto bye = codec::decode<codec::bye>(frame.payload(), options_.frames);
+        auto bye = codec::decode<codec::bye>(frame.payload(), options_.handshake_limits());
         if (!is_authenticated() || peer_.is_admin_client()) {
             // An unauthenticated peer or an admin client could invent an incarnation, so the value is ignored.
             bye.highest_incarnation = 0;
@@ -108,7 +108,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
 }
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
-    const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.frames);
+    const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.handshake_limits());
     peer_.replica = {node_id(theirs.node), theirs.incarnation};
     check_certificate(theirs);
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
@@ -196,7 +196,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         has_proved_ = true;
         answers.push_back(proof_of(side::acceptor));
     }
-    answers.push_back(codec::encode(welcome(), options_.welcome_limits()));
+    answers.push_back(codec::encode(welcome(), options_.handshake_limits()));
     return answers;
 }
 
@@ -208,7 +208,7 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 }
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
-    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.welcome_limits());
+    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.handshake_limits());
     check_formats(theirs);
     check_admission(theirs);
     peer_.software = std::move(theirs.software);

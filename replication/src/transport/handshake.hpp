@@ -73,11 +73,12 @@ struct handshake_options {
     /// Throws errc::invalid_options with the name of the invalid field, as a field of `owner`.
     void validate(const char* owner = "handshake_options") const;
 
-    /// A `welcome` may always have the default size. Otherwise, a node with small frames could neither list its types,
-    /// nor read that the limits of its peer differ.
-    [[nodiscard]] codec::limits welcome_limits() const noexcept {
+    /// Returns the limits for `hello`, `welcome` and `bye`. They are no lower than any node's, since a node must be able
+    /// to read that the limits of its peer differ, and a client does not know its member's yet.
+    [[nodiscard]] codec::limits handshake_limits() const noexcept {
         codec::limits raised = frames;
         raised.frame_bytes_max = std::max(frames.frame_bytes_max, codec::limits().frame_bytes_max);
+        raised.types_max = raised.name_bytes_max = raised.text_bytes_max = 65'536;
         return raised;
     }
 };
@@ -163,7 +164,7 @@ public:
     /// The peer's identity is trustworthy once is_authenticated(). The other fields are empty until is_complete().
     [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
 
-    /// True if an established peer has refused this node's types or limits, and false if it has admitted this node.
+    /// True if an established peer has refused this node's types, and false if it has admitted this node.
     /// Empty in all other cases.
     [[nodiscard]] std::optional<bool> is_refused_by_cluster() const noexcept {
         return is_refused_by_cluster_;

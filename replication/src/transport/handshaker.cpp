@@ -218,7 +218,7 @@ net::task<> handshaker::exchange_frames(attempt& with) {
         frames.record_received(*received);
         const std::vector<codec::frame> answers = state.receive(received->share());
         if (state.is_authenticated()) {
-            frames.set_limits(state.is_complete() ? state.peer().frames : who_.welcome_limits());
+            frames.set_limits(state.is_complete() ? state.peer().frames : who_.handshake_limits());
         }
         for (const codec::frame& each : answers) {
             with.prepare(each);

@@ -698,6 +698,16 @@ BOOST_AUTO_TEST_CASE(the_memory_limit_is_divided_among_the_buffers) {
     BOOST_CHECK_THROW(tiny.validate(), std::system_error);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_never_searches_for_tombstones_goes_on_working) {
+    test_cluster cluster;
+    test_node& only = cluster.add();
+    only.options.tuning.gc.search_interval = net::nanoseconds::max();
+    cluster.settle();
+    only->open<crdt::or_set<std::string>>("basket").update([](auto set) { set.add("tea"); });
+    cluster.world.run_for(10s);
+    BOOST_TEST(only.is_running());
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

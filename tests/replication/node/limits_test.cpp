@@ -204,6 +204,15 @@ BOOST_AUTO_TEST_CASE(members_with_unequal_limits_refuse_each_other_and_name_the_
     BOOST_TEST((one.links() == 0 && one->status().peers.empty()));
 }
 
+BOOST_AUTO_TEST_CASE(a_limit_is_named_even_if_the_welcome_of_the_peer_exceeds_it) {
+    test_cluster cluster;
+    cluster.add().options.tuning.delta.frames.text_bytes_max = 16;
+    cluster.add_dialling({1}).options.software = "a program with a rather long name";
+    cluster.world.run_for(5s);
+    BOOST_TEST(cluster[1].has_said("frames.text_bytes_max is 16 on node 1, and 1024 on node 2"));
+    BOOST_TEST(cluster[2].has_said("frames.text_bytes_max is"));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_directory_from_higher_limits_loads_and_replicates_or_is_refused, limits_lab) {
     settle();
     partition({1});

@@ -53,7 +53,7 @@ inline node_options options_of_node(node_id id) {
     return options;
 }
 
-/// Like options_of_node(), for a node that admits newcomers with fewer types or lower limits.
+/// Like options_of_node(), for a node that admits newcomers with fewer types.
 inline node_options options_of_tolerant_node(node_id id) {
     node_options options = options_of_node(id);
     options.admits_restrictive_nodes = true;

@@ -106,7 +106,7 @@ struct fetch_lab {
         my_index.update();
         my_host.pauses = 0;
         fetcher.add(their_index.key_hash(0).value(), why, their_index.value_hash(0).value());
-        loop.run(fetcher.fetch_some(ask));
+        fetched = loop.run(fetcher.fetch_some(ask));
         return my_host.pauses;
     }
 
@@ -126,6 +126,7 @@ struct fetch_lab {
     state_index their_index{theirs, {}};
     object_fetcher fetcher{mine, my_index, my_host, bounds};
     object_server server{theirs, their_index, their_host, bounds, true};
+    std::vector<object_fetcher::outcome> fetched;
 };
 
 net::task<codec::object_copies> answer_with(codec::object_copies reply,
@@ -292,6 +293,15 @@ BOOST_AUTO_TEST_CASE(a_missing_large_set_comes_in_slices_but_not_before_its_batc
     BOOST_TEST(here.fetch(object_fetcher::purpose::receive, here.theirs.changes()) > 10);
     BOOST_TEST(here.mine.changes() == 1U);
     BOOST_TEST((here.mine.read<text_set>("basket") == here.theirs.read<text_set>("basket")));
+}
+
+BOOST_AUTO_TEST_CASE(the_removal_of_a_large_set_is_offered_to_a_peer_that_has_missed_it) {
+    fetch_lab here;
+    here.mine.join(lab_types().at<text_set>().id(), "basket",
+                   crdt::encode(here.theirs.read<text_set>("basket")));
+    here.mine.edit<text_set>("basket", [](auto set) { set.clear(); });
+    BOOST_TEST(here.fetch(object_fetcher::purpose::exchange, here.theirs.changes()) > 10);
+    BOOST_TEST(here.fetched.at(0).needs_offer);
 }
 
 BOOST_AUTO_TEST_CASE(slices_replace_an_outvoted_copy_only_if_they_have_all_its_changes) {

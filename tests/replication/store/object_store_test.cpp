@@ -139,7 +139,7 @@ BOOST_AUTO_TEST_CASE(local_changes_with_long_keys_are_refused_and_create_no_obje
     BOOST_TEST(objects.size() == 1U);
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(objects.find<text_set>("123456789") == nullptr);
-    // Longer keys are accepted from other nodes, since those nodes may have a higher limit.
+    // Longer keys are accepted from other nodes, whose tuning.store.key_bytes_max may be higher.
     objects.join(sets().id(), "123456789", set_of({"tea"}));
     BOOST_TEST(objects.read<text_set>("123456789").contains("tea"));
     BOOST_TEST(objects.can_change(sets(), "12345678"));

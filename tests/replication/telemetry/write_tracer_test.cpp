@@ -84,8 +84,8 @@ struct lone_tracer final : batch_progress {
 
 BOOST_AUTO_TEST_CASE(a_context_is_sent_only_with_its_batch_and_only_to_peers_that_support_tracing) {
     lone_tracer node;
-    node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}, 3, "a=1"), node.time, {0});
-    node.listener->batch_closed(here, 7, {});
+    node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}, 3, "a=1"), node.time);
+    node.listener->batch_closed(here, 7);
     node.listener->sending_batch(link_id{2}, here, 6, 6, node.out);
     node.listener->sending_batch(link_id{2}, here, 8, 9, node.out);
     node.listener->sending_batch(link_id{2}, far, 7, 7, node.out);
@@ -102,8 +102,8 @@ BOOST_AUTO_TEST_CASE(a_context_is_sent_only_with_its_batch_and_only_to_peers_tha
 BOOST_AUTO_TEST_CASE(the_tracer_has_no_listener_and_no_timer_unless_it_is_tracing_a_write) {
     lone_tracer node;
     BOOST_TEST(node.listener == nullptr);
-    node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}), node.time, {0});
-    node.listener->batch_closed(here, 1, {});
+    node.tracer.add_write(trace_context({std::byte{1}}, {std::byte{2}}), node.time);
+    node.listener->batch_closed(here, 1);
     BOOST_TEST((node.tracer.next_tick() == node.time + trace_options().timeout));
     node.all_have = 1;
     node.tick();

@@ -217,7 +217,7 @@ public:
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
     /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
-    /// the changes together exceed tuning.delta.atomic_batch_bytes_max or a member's size limit for objects, or if
+    /// the changes together exceed tuning.delta.atomic_batch_bytes_max or tuning.delta.frames.object_bytes_max, or if
     /// a peer needs a state transfer, because its batches are no longer kept.
     template <class Change>
     void batch(Change&& change) {

@@ -98,8 +98,9 @@ void authority::receive_answer(link_id link, std::uint64_t view, net::monotonic_
     cache_link& from = found->second;
     const net::monotonic_time now = shared_.now();
     const net::nanoseconds duration = std::min(answer.value.duration, shared_.lease);
+    from.lacks_cache = answer.error == errc::unknown_method;
     if (!answer || view != view_ || duration == net::nanoseconds(0)) {
-        from.next_ask = now + shared_.lease / retries_per_lease;
+        from.next_ask = now + (from.lacks_cache ? shared_.lease : shared_.lease / retries_per_lease);
         return;
     }
     // The new promise must not hide a gap after the previous ones.
@@ -115,7 +116,7 @@ void authority::follow_round_trip(net::monotonic_time now) {
     round_trip_due_ = now + options.lease / retries_per_lease;
     net::nanoseconds longest{0};
     for (const auto& [id, link] : shared_.links) {
-        if (link.round_trip) {
+        if (link.round_trip && !link.lacks_cache) {
             longest = std::max(longest, link.round_trip());
         }
     }

@@ -37,6 +37,8 @@ struct cache_link {
     /// See link_peer::round_trip.
     std::function<net::nanoseconds()> round_trip = {};
     net::monotonic_time next_ask = {};
+    /// True if the peer has answered the last ask that it has no cache. It is then asked seldom, and holds no leases.
+    bool lacks_cache = false;
 };
 
 struct cache_context {

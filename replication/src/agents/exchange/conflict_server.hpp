@@ -47,7 +47,7 @@ public:
     static constexpr net::nanoseconds request_timeout = std::chrono::seconds(10);
     /// Longer values and reasons are shortened to this size, and then end with "...".
     static constexpr std::size_t text_bytes_max = 512;
-    /// The size of the largest reply, unless the client's limit for frames is lower.
+    /// The size of the largest reply, unless the limit for frames is lower.
     static constexpr std::uint32_t list_bytes_max = 256 * 1024;
 
     /// `source` and the server must outlive the node's run().

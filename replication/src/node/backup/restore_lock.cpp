@@ -41,7 +41,7 @@ void expect_all_members(const result<>& asked) {
             return node;
         }
     }
-    return members.find_absent();
+    return members.find_skipped();
 }
 
 } // namespace

@@ -7,7 +7,9 @@
 // (gc_options::pinned_bytes_max) in all shards of the node together, the cluster's monitor requests a barrier, whose
 // answers name the members to which each node has no link. If the nodes that answer are a majority, they *exclude* the
 // members that none of them can reach: expiry and garbage collection no longer wait for these. An excluded node remains
-// a member, and its first link ends the exclusion. Without a majority, the node refuses writes instead.
+// a member, and its first link ends the exclusion. Without a majority, or with
+// absence_policy::refuse_writes, the node refuses writes instead. A member must have been away for `absence_min`, but
+// when memory is short, neither that time nor the bound need be reached.
 //
 // The monitor of a placed shard takes no vote: it follows the cluster's exclusions, even if its copy is the only one
 // left. Two majorities of the cluster need not share a copy, though, so two copies could go on without each other in

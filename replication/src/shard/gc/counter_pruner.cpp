@@ -60,7 +60,7 @@ bool counter_pruner::may_fold() const {
     };
     // An absent node could return with a reset that does not cover the folded shares. A transfer that is under way may
     // bring counts that other members lack.
-    return absent_ == 0 && delta_.is_covered() && std::ranges::all_of(objects_.types().all(), accepts_folds);
+    return skipped_ == 0 && delta_.is_covered() && std::ranges::all_of(objects_.types().all(), accepts_folds);
 }
 
 bool counter_pruner::is_needed() const {
@@ -73,6 +73,9 @@ bool counter_pruner::is_needed() const {
 }
 
 net::task<> counter_pruner::prepare_folds() {
+    progress_.prepared.insert(progress_.prepared.end(), progress_.continued.begin(),
+                              progress_.continued.end());
+    progress_.continued.clear();
     while (progress_.prepared.size() < folds_per_barrier) {
         progress_.next = objects_.table().find_present(progress_.next);
         if (progress_.next == no_index) {
@@ -91,17 +94,15 @@ net::task<> counter_pruner::prepare_folds() {
 
 net::task<> counter_pruner::complete_folds(std::uint64_t arrivals) {
     std::vector<std::size_t>& prepared = progress_.prepared;
-    // The large objects in which a further fold was prepared. They need the next barrier.
-    std::vector<std::size_t> continued;
     // A node that has arrived since the request may have missed the barrier, so the remaining folds need another one.
     for (; !prepared.empty() && members_.arrivals() == arrivals; prepared.pop_back()) {
         PHOENIX_ASSERT(barriers_.has_passed(request_), "all members have the prepared fold", request_);
-        PHOENIX_ASSERT(may_fold(), "no unknown count or reset can arrive", absent_);
+        PHOENIX_ASSERT(may_fold(), "no unknown count or reset can arrive", skipped_);
         // The object may have been forgotten. If another object has taken its index, fold() finds nothing prepared.
         const std::size_t index = prepared.back();
         if (objects_.table().find_at(index) != nullptr && objects_.fold(index, fold_step::complete)) {
             if (objects_.fold(index, fold_step::prepare)) {
-                continued.push_back(index);
+                progress_.continued.push_back(index);
             } else {
                 ++folded_;
             }
@@ -113,14 +114,13 @@ net::task<> counter_pruner::complete_folds(std::uint64_t arrivals) {
     if (prepared.empty()) {
         barriers_.announce_fold();
     }
-    prepared.insert(prepared.end(), continued.begin(), continued.end());
 }
 
 void counter_pruner::describe(gc_status& status) const {
     status.folded_objects = folded_;
     const bool is_done = progress_.is_done && progress_.incarnation == objects_.self();
     status.fold_blocked_by =
-        !is_done && absent_ != 0 && is_needed() ? absent_ : barriers_.find_blocker(request_);
+        !is_done && skipped_ != 0 && is_needed() ? skipped_ : barriers_.find_blocker(request_);
 }
 
 } // namespace phoenix::replication

@@ -28,7 +28,7 @@ public:
     [[nodiscard]] net::task<> run();
 
     /// Must be called when the members have changed.
-    void members_changed() noexcept { absent_ = members_.find_absent(); }
+    void members_changed() noexcept { skipped_ = members_.find_skipped(); }
 
     void describe(gc_status& status) const;
 
@@ -41,6 +41,8 @@ private:
         std::size_t next = 0;
         /// The indices of the objects whose folds are prepared.
         std::vector<std::size_t> prepared;
+        /// The large objects in which a further fold was prepared after the last barrier. They need the next one.
+        std::vector<std::size_t> continued;
         bool has_prepared_any = false;
         bool is_done = false;
     };
@@ -61,7 +63,7 @@ private:
         return may_fold();
     };
     /// A former member that may still return; 0 if there is none.
-    node_id absent_ = 0;
+    node_id skipped_ = 0;
     progress progress_;
     /// The latest barrier of fold_all(); 0 outside of it.
     std::uint64_t request_ = 0;

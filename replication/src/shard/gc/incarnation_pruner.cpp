@@ -70,7 +70,7 @@ std::optional<batch_vector::entry> incarnation_pruner::find_summary() const {
         return std::nullopt;
     }
     // A node that the barrier skips may return with other entries.
-    if (!acks.knows_members() || members_.find_absent() != 0) {
+    if (!acks.knows_members() || members_.find_skipped() != 0) {
         return std::nullopt;
     }
     const crdt::replica_id last = (find(self) - kept - 1)->replica;

@@ -47,7 +47,7 @@ net::task<> rights_collector::take_over(takeover& round) {
     const scope_exit at_end([this] { current_ = nullptr; });
     // An excluded node, or one that was removed for now, may have the only copy of a sale.
     const auto may_ask = [this] {
-        return delta_.acks().knows_members() && members_.find_absent() == 0;
+        return delta_.acks().knows_members() && members_.find_skipped() == 0;
     };
     // Until a transfer has ended, an object may have a part of a holder's writes. If the members have changed, the next
     // tick restarts the procedure.
@@ -122,7 +122,7 @@ void rights_collector::describe(gc_status& status) const {
         return;
     }
     const node_id awaited =
-        current_->request == 0 ? members_.find_absent() : barriers_.find_blocker(current_->request);
+        current_->request == 0 ? members_.find_skipped() : barriers_.find_blocker(current_->request);
     status.fold_blocked_by = awaited != 0 ? awaited : current_->dissenter;
 }
 

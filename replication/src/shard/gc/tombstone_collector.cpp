@@ -33,7 +33,7 @@ net::task<> tombstone_collector::run() {
     // An earlier run may have ended in the middle of a collection, so this one visits all objects.
     search_ = search_plan();
     removals_ = removal_plan();
-    pins_ = pins();
+    blocks_ = blocks();
     for (;;) {
         co_await until_due();
         co_await collect();
@@ -74,10 +74,10 @@ net::task<> tombstone_collector::collect() {
 
     // The barriers skip nodes that are excluded or removed. One that has returned meanwhile may have missed them, too,
     // and may not have handed over its batches yet.
-    if (members_.find_absent() != 0 || members_.arrivals() != arrivals) {
+    if (members_.find_skipped() != 0 || members_.arrivals() != arrivals) {
         // A removed write may have arrived without its batch (shard/rejoin/uncovered_objects.hpp). The watermark then
         // lacks that batch, and such a node would undo the removal by sending it.
-        round.pinning = members_.find_uncovered(stable);
+        round.blockers = members_.find_uncovered(stable);
     }
     // A skipped node that lacks part of `stable` must reload, or its state would bring removed data back.
     PHOENIX_ASSERT(barriers_.has_passed(round.request), "all members have the watermark", round.request);
@@ -144,7 +144,7 @@ net::task<> tombstone_collector::free_inside_objects(collection& round) {
     const bool retires = barriers_.is_first_member();
     for (; !round.copies.empty(); round.copies.pop_back()) {
         const copied_state& copy = round.copies.back();
-        if (!skip_if_pinned(round, copy.index)) {
+        if (!skip_if_blocked(round, copy.index)) {
             free_tombstones(round, copy.index, copy.state);
             if (retires) {
                 despite_full_disk(objects_, [&] { return objects_.retire(copy.index, copy.state); });
@@ -166,7 +166,7 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
         // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
         round.last_change = std::min(round.last_change, objects_.first_change_in_use() - 1);
         const std::uint64_t changed = objects_.at(index).changed();
-        if (changed <= round.last_change && !skip_if_pinned(round, index)) {
+        if (changed <= round.last_change && !skip_if_blocked(round, index)) {
             const bool retires = is_first || (is_revisit && changed <= removals_.left_until);
             if (free_tombstones(round, index)) {
                 ++collected_objects_;
@@ -187,15 +187,15 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
     }
 }
 
-bool tombstone_collector::skip_if_pinned(const collection& round, std::size_t index) {
-    const auto found = std::ranges::find_if(round.pinning, [&](const crdt::replica_id& writer) {
+bool tombstone_collector::skip_if_blocked(const collection& round, std::size_t index) {
+    const auto found = std::ranges::find_if(round.blockers, [&](const crdt::replica_id& writer) {
         return objects_.at(index).has_writes_of(writer);
     });
-    if (found == round.pinning.end()) {
+    if (found == round.blockers.end()) {
         return false;
     }
-    pins_.since = pins_.writers.empty() ? round.began : pins_.since;
-    pins_.writers.insert(*found);
+    blocks_.since = blocks_.writers.empty() ? round.began : blocks_.since;
+    blocks_.writers.insert(*found);
     return true;
 }
 
@@ -217,7 +217,7 @@ net::task<> tombstone_collector::yield_while_freeing() {
 
 net::task<> tombstone_collector::until_due() {
     for (;;) {
-        const net::monotonic_time unpin_due = unpin_if_due();
+        const net::monotonic_time unblock_due = unblock_if_due();
         if (const std::optional<net::nanoseconds> delay = find_search_delay()) {
             search_.due = net::later(procedure_.now(), *delay);
             search_.folds_seen = barriers_.folds_heard();
@@ -229,7 +229,7 @@ net::task<> tombstone_collector::until_due() {
         const auto has_news = [this, due] {
             return removals_due() < due || find_search_delay();
         };
-        const net::monotonic_time deadline = std::min(due, unpin_due);
+        const net::monotonic_time deadline = std::min(due, unblock_due);
         co_await procedure_.until(has_news, deadline);
     }
 }
@@ -239,7 +239,8 @@ std::optional<net::nanoseconds> tombstone_collector::find_search_delay() const n
         return net::nanoseconds(0);
     }
     if (search_.due == net::no_deadline && objects_.changes() > search_.searched) {
-        return options_.search_interval;
+        // The longest interval would give net::no_deadline, which means that no search is planned.
+        return std::min<net::nanoseconds>(options_.search_interval, std::chrono::years(100));
     }
     return std::nullopt;
 }
@@ -256,19 +257,19 @@ net::monotonic_time tombstone_collector::removals_due() const noexcept {
                                                          : std::max(removals_.due, removals_.revisit_due);
 }
 
-net::monotonic_time tombstone_collector::unpin_if_due() {
-    if (pins_.writers.empty() || search_.next != no_index) {
+net::monotonic_time tombstone_collector::unblock_if_due() {
+    if (blocks_.writers.empty() || search_.next != no_index) {
         return net::no_deadline;
     }
-    if (pins_.check_due <= procedure_.now()) {
-        pins_.check_due = net::later(procedure_.now(), options_.interval);
-        if (members_.find_absent() == 0 ||
-            !std::ranges::includes(members_.find_uncovered(delta_.joined()), pins_.writers)) {
-            pins_.writers.clear();
+    if (blocks_.check_due <= procedure_.now()) {
+        blocks_.check_due = net::later(procedure_.now(), options_.interval);
+        if (members_.find_skipped() == 0 ||
+            !std::ranges::includes(members_.find_uncovered(delta_.joined()), blocks_.writers)) {
+            blocks_.writers.clear();
             search_.searched = removals_.collected = 0;
         }
     }
-    return pins_.check_due;
+    return blocks_.check_due;
 }
 
 void tombstone_collector::describe(net::monotonic_time now, gc_status& status) const {
@@ -280,10 +281,10 @@ void tombstone_collector::describe(net::monotonic_time now, gc_status& status) c
             status.blocked_by = objects_.self().node;
         }
     }
-    // Pinned objects take precedence in the status, unless the present collection is overdue.
-    const node_id absent = members_.find_absent();
-    if (!pins_.writers.empty() && absent != 0 && status.waiting <= options_.interval) {
-        status.waiting = now - pins_.since;
+    // Blocked objects take precedence in the status, unless the present collection is overdue.
+    const node_id absent = members_.find_skipped();
+    if (!blocks_.writers.empty() && absent != 0 && status.waiting <= options_.interval) {
+        status.waiting = now - blocks_.since;
         status.blocked_by = absent;
     }
 }

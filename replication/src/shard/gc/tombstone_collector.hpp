@@ -2,11 +2,18 @@
 //
 // A tombstone keeps an older write from bringing the data back. So it may be freed only when all of this holds:
 //
-// 1. It existed before two successive barriers (shard/progress/barriers.hpp), which have passed under one member list.
-//    All members then have the removal, and all writes that were concurrent with it.
-// 2. No older copy of the object is on its way, in a transfer, a repair or a snapshot.
-// 3. The nodes that the barriers have skipped will learn what they have missed. The watermark ensures that
-//    (shard/rejoin/watermarks.hpp). An object for which it cannot is *pinned*, and keeps its tombstones.
+// 1. It existed before two successive barriers (shard/progress/barriers.hpp). All members then have the removal, and all
+//    writes that were concurrent with it, on their disks unless these fail (garbage_collector::awaits_disk). A node that
+//    joins meanwhile is announced by the member that feeds it, and the barriers then wait for it. With a Raft-managed
+//    list, only the list announces it, so both barriers must pass under one list.
+// 2. This copy of the shard runs no transfer, repair or snapshot, each of which may carry an older state of some object.
+//    Transfers and repairs are pulled, so their receiver always knows of them.
+// 3. The object is not *blocked*. Barriers skip excluded and removed nodes, which learn on their return from the
+//    watermark that they must reload (shard/rejoin/watermarks.hpp; accepts_transfer() has the one exception). But the
+//    watermark lacks changes that have reached some node without their batch. So while a skipped node may return, an
+//    object with writes of such an origin keeps its tombstones.
+//
+// The object itself is erased once nothing else is left of it, and its subscribers have heard of the removal.
 //
 // collect() goes through these rules in order. The rest of the class decides only when to collect. Not thread-safe.
 #pragma once
@@ -62,8 +69,8 @@ private:
         std::uint64_t last_change = 0;
         /// The latest barrier; 0 before the first.
         std::uint64_t request = 0;
-        /// The replicas whose writes pin an object.
-        std::vector<crdt::replica_id> pinning;
+        /// The replicas whose writes block an object.
+        std::vector<crdt::replica_id> blockers;
     };
 
     /// The schedule of the search for tombstones inside objects. One search can span several collections.
@@ -91,7 +98,7 @@ private:
     };
 
     /// The replicas that have caused a collection to skip an object.
-    struct pins {
+    struct blocks {
         std::set<crdt::replica_id> writers;
         net::monotonic_time since{};
         net::monotonic_time check_due{};
@@ -105,8 +112,8 @@ private:
     [[nodiscard]] bool has_no_copy_under_way() const;
     [[nodiscard]] net::task<> free_inside_objects(collection& round);
     [[nodiscard]] net::task<> erase_removed_objects(collection& round);
-    /// Returns true if the object is pinned, and notes the cause in `pins_`.
-    bool skip_if_pinned(const collection& round, std::size_t index);
+    /// Returns true if the object is blocked, and notes the cause in `blocks_`.
+    bool skip_if_blocked(const collection& round, std::size_t index);
     /// Calls object_store::collect(), which cannot be undone.
     bool free_tombstones(const collection& round, std::size_t index, const crdt::byte_source& copy = {});
     [[nodiscard]] net::task<> yield_while_freeing();
@@ -118,8 +125,8 @@ private:
     [[nodiscard]] std::optional<net::nanoseconds> find_search_delay() const noexcept;
     [[nodiscard]] net::monotonic_time search_due() const noexcept;
     [[nodiscard]] net::monotonic_time removals_due() const noexcept;
-    /// Schedules a new visit of all objects if some are no longer pinned. Returns the latest time for the next call.
-    net::monotonic_time unpin_if_due();
+    /// Schedules a new visit of all objects if some are no longer blocked. Returns the latest time for the next call.
+    net::monotonic_time unblock_if_due();
 
     procedure& procedure_;
     object_store& objects_;
@@ -133,7 +140,7 @@ private:
     };
     search_plan search_;
     removal_plan removals_;
-    pins pins_;
+    blocks blocks_;
     /// For the status; null between collections.
     const collection* current_ = nullptr;
     std::uint64_t collected_objects_ = 0;

@@ -40,7 +40,7 @@ namespace phoenix::replication {
 
 class barriers final : public protocol {
 public:
-    /// The arguments must outlive the protocol. `frames` holds limits that all members accept. `ticked` is notified at
+    /// The arguments must outlive the protocol. `ticked` is notified at
     /// the end of each tick. Add the protocol to a node after the replicator.
     barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
              const ack_options& options, change_signal& ticked) noexcept
@@ -109,7 +109,8 @@ public:
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
     [[nodiscard]] codec::barrier seal();
 
-    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable.
+    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable,
+    /// unless garbage_collector::awaits_disk() skips that disk.
     void publish(codec::barrier row);
 
 private:

@@ -7,8 +7,8 @@
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
 // about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
 // everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout.
-// The wait has no limit while the node must not open alone, or lacks evidence (start_evidence.hpp). Apart from that, a
-// linked peer that makes no progress is skipped (stall_watch.hpp). Not thread-safe.
+// The wait has no limit while the node must not open alone, or lacks evidence (start_evidence.hpp) and does not start
+// leniently. Apart from that, a linked peer that makes no progress is skipped (stall_watch.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -190,7 +190,7 @@ watermarks::writers_to_hand_over(std::optional<link_id> link) const {
 
 bool watermarks::is_only_copy() const {
     const member_list& members = acks_.members();
-    return !members.is_cluster() && acks_.has_opened() && members.find_absent() == 0 &&
+    return !members.is_cluster() && acks_.has_opened() && members.find_skipped() == 0 &&
            acks_.other_members().empty();
 }
 

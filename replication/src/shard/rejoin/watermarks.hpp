@@ -36,7 +36,7 @@ namespace phoenix::replication {
 
 class watermarks final : public protocol {
 public:
-    /// All arguments must outlive the protocol. `frames` holds limits that all members accept.
+    /// All arguments must outlive the protocol.
     watermarks(ack_exchange& acks, const state_sources& sources, const codec::limits& frames) noexcept
         : acks_(acks), sources_(sources), frames_(frames) {}
 

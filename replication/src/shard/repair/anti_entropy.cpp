@@ -28,7 +28,8 @@ namespace {
 /// Returns the value hash that more than half of the copies of an object have, if any. Unknown copies are nullopt.
 ///
 /// If two copies still differ after each was joined into the other, they contradict each other. This can happen if a
-/// bit flipped in one copy before that copy was hashed. The copy that most nodes have is then considered correct.
+/// bit flipped in one copy before that copy was hashed. The copy that most linked nodes have is then considered
+/// correct.
 [[nodiscard]] std::optional<field_element>
 majority_copy(std::span<const std::optional<field_element>> copies) {
     const auto found = std::ranges::find_if(
@@ -46,11 +47,12 @@ constexpr std::uint64_t intervals_per_period = 120;
 /// A peer's digest is ignored if the time of its round is more than this far ahead of the local clock.
 constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
-/// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
+/// Maximum size of a frame with an answer, unless keys need more. Larger frames would delay others for too long.
 constexpr std::uint32_t answer_bytes = 128UL * 1024;
 
 [[nodiscard]] codec::limits limits_of_answers(codec::limits bounds) noexcept {
-    bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, answer_bytes);
+    bounds.frame_bytes_max =
+        std::min(bounds.frame_bytes_max, std::max(answer_bytes, 2 * bounds.key_bytes_max));
     return bounds;
 }
 
@@ -101,7 +103,6 @@ net::task<> anti_entropy::run_rounds() {
             context_.busy += hashing_.worked();
             co_await hashing_.yield();
         }
-        is_hashing_ = false;
         if (regular_due_ != net::no_deadline) {
             const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(hashing_.now(), rest)));
@@ -121,6 +122,8 @@ void anti_entropy::send_roots() {
     digest_->is_thorough = plan_.is_thorough;
     digest_->is_pairwise = plan_.partner.has_value();
     digest_->checks_memory = plan_.checks_memory;
+    // Only now, so that the procedure finishes this round if it is run again after an exception.
+    is_hashing_ = false;
     context_.is_hashed = true;
     changed_.notify();
     wake_now();

@@ -10,8 +10,10 @@
 // 1. anti_entropy::run_rounds(): all nodes hash their changed objects at the same cluster time (state_index), and send
 //    their Merkle roots to all peers.
 // 2. peer_repair::run(), one for each peer: if the two roots differ, the node with the lower id searches for the
-//    differing objects. It fetches and joins (merges) them, and offers its own copies to the peer.
+//    differing objects. It fetches and joins (merges) them, and names those that the peer should fetch in turn.
 // 3. find_differences() is that search, and repair_server answers the calls of both steps.
+// 4. anti_entropy::replace_damaged_copies(): if two copies still differ after each was joined into the other, this node
+//    and its linked peers vote on the right one.
 //
 // Both nodes skip objects with changes in flight (ack_exchange::last_change_at). A large collection that is never quiet
 // cannot be compared, so it is sent whole now and then.

@@ -170,7 +170,6 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
     const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
     const bool is_known = known && objects_.at(*known).type().id() == copy.type;
     const bool is_corrupt = is_known && index_.is_corrupt(*known);
-    const bool had_content = is_known && index_.value_hash(*known) != field_element();
 
     std::unique_ptr<stored_object> replacement;
     std::optional<slice_assembly> assembly;
@@ -214,7 +213,8 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
         assembly->add(objects_, read_slice(slices, offset));
         result.is_repaired = offset == slices.size() && assembly->finish(objects_).has_value();
     }
-    result.needs_offer = wanted.why == purpose::exchange && had_content;
+    // The local copy may hold only tombstones, and the peer, which does not search, would never get them.
+    result.needs_offer = wanted.why == purpose::exchange && is_known;
     co_return result;
 }
 

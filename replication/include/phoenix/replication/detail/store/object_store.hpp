@@ -337,10 +337,11 @@ public:
     /// The number of the last change that left an object in the removed state.
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
-    /// Drops the object's tombstones. If `stable` is empty and nothing is left, also erases the object and returns
-    /// true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
+    /// Drops the object's tombstones. If `stable` is empty, nothing is left and no delta is pending, also erases the
+    /// object and returns true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
     bool collect(std::size_t index, const crdt::byte_source& stable = {});
 
+    /// The number of the first change that an observer still has to read, such as a removal that subscribers must see.
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
     /// These four make a change that leaves the value as it is, without notifying observers. They return false if there
