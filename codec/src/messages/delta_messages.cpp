@@ -76,8 +76,8 @@ void check_ack(const ack_columns& columns, const limits& bounds) {
     const auto stable_us = out.column(columns.stable_us);
     return out.finish(wire::CreateAck(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
                                       message.latest.wall_us, message.latest.logical, joined_us, stable_us,
-                                      static_cast<std::uint8_t>(message.phase), message.asks, message.answers,
-                                      message.tells_more, message.empty_hops));
+                                      static_cast<wire::NodePhase>(message.phase), message.asks,
+                                      message.answers, message.tells_more, message.empty_hops));
 }
 
 [[nodiscard]] ack_columns ack_columns_of(const wire::Ack& flat) {
@@ -151,9 +151,7 @@ ack ack::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Ack>(kind, payload, bounds);
     const ack_columns columns = ack_columns_of(flat);
     check_ack(columns, bounds);
-    if (flat.phase() > static_cast<std::uint8_t>(node_phase::stopping)) {
-        refuse("ack.phase", "0, 1 or 2", flat.phase());
-    }
+    require_enum("ack.phase", flat.phase(), wire::NodePhase::stopping);
     ack message;
     copy_ack(flat, columns, message);
     return message;

@@ -8,7 +8,7 @@
 // node_status comes after the structs of its parts. The lag of the members, the log of updates and the probes follow.
 #pragma once
 
-#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/generated/common.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>

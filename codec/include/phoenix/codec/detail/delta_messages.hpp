@@ -35,9 +35,6 @@ struct peer_ack {
     friend bool operator==(const peer_ack&, const peer_ack&) = default;
 };
 
-/// A loading node may lack state. A stopping node accepts no writes.
-enum class node_phase : std::uint8_t { open, loading, stopping };
-
 struct ack {
     static constexpr frame_kind kind = frame_kind::ack;
 
