@@ -10,7 +10,7 @@
 // replaces the previous answer entirely. clock_rules.hpp turns the readings into a verdict. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/generated/membership.hpp>
+#include <phoenix/codec/detail/generated/clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/cluster_clock.hpp>
 #include <phoenix/replication/protocol.hpp>

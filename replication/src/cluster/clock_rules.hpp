@@ -7,7 +7,7 @@
 // fails without it. All times are relative to the node's present cluster time, and positive if they are ahead of it.
 #pragma once
 
-#include <phoenix/codec/detail/generated/membership.hpp>
+#include <phoenix/codec/detail/generated/clock.hpp>
 
 #include <chrono>
 #include <cstddef>

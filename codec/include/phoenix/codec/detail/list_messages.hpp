@@ -7,7 +7,7 @@
 // Send these messages only to peers that support codec::feature::raft_member_list.
 #pragma once
 
-#include <phoenix/codec/detail/generated/membership.hpp>
+#include <phoenix/codec/detail/generated/list.hpp>
 
 #include <cstdint>
 

@@ -11,6 +11,7 @@
 #include <phoenix/codec/detail/delta_messages.hpp>
 #include <phoenix/codec/detail/generated/cache.hpp>
 #include <phoenix/codec/detail/generated/client.hpp>
+#include <phoenix/codec/detail/generated/clock.hpp>
 #include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/generated/pubsub.hpp>
 #include <phoenix/codec/detail/generated/raft.hpp>
