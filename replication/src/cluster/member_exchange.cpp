@@ -174,8 +174,8 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     if (row.standing.step > step + listing_step_max) {
         row.standing.step = step / 4 * 4 + listing_step_max + row.standing.step % 4;
     }
-    if (row.is_banned() && !row.is_dismissed) {
-        // A ban cannot be undone, so one wrong number must not cause it.
+    if ((row.is_banned() && !row.is_dismissed) || !members_.is_cluster()) {
+        // A ban cannot be undone, so one wrong number must not cause it. The list of a placed shard has none.
         row.ban = 0;
     }
     if (row.node == members_.self()) {

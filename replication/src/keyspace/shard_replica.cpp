@@ -187,7 +187,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (is_replica_ && is<no_copy>()) {
         create_copy(now);
     }
-    bool has_new_record = false;
+
     if (copy_ != nullptr) {
         if (!std::exchange(is_running_, true)) {
             space_.shared.node.spawn(shard_copy::run(copy_));
@@ -198,10 +198,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         needs_review_ = needs_review_ || !counts_here() || is_removal_due_ || quorum_->is_busy() ||
                         members_seen_ != copy_->members().changes().count();
         if (needs_review_) {
-            const std::uint64_t changes = copy_->members().changes().count();
             advance(now, is_in_use);
-            // Waiting requests were counted before this step, and a copy without peers would get no further tick.
-            has_new_record = copy_ != nullptr && copy_->members().changes().count() != changes;
         }
     }
     net::monotonic_time due = net::no_deadline;
@@ -223,7 +220,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         announce(outgoing);
     }
     check();
-    return has_changed || has_new_record ? now : due;
+    return std::exchange(has_new_standing_, false) || has_changed ? now : due;
 }
 
 void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
@@ -235,7 +232,9 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
     update_members(now);
     update_channels(now);
     if (counts_here()) {
+        const std::uint64_t changes = copy_->members().changes().count();
         quorum_->advance(now);
+        has_new_standing_ = copy_->members().changes().count() != changes;
         bool& is_alone = std::get<filled>(life_).has_opened_alone;
         is_alone = is_alone && quorum_->counted().size() <= 1;
     }

@@ -231,6 +231,9 @@ private:
     /// The result of describe() at the last announce().
     codec::announced_copy announced_;
     bool needs_review_ = true;
+    /// True if the last step has changed which copies count. The waiting requests were counted before it, and a copy
+    /// without peers would get no further tick.
+    bool has_new_standing_ = false;
 
     //   no_copy -> filling    this node has become a replica
     //   no_copy -> filled     a restart has found a copy on the disk

@@ -100,10 +100,12 @@ void leadership::answer(const read_rounds::read& asked, log_index index, refusal
 }
 
 void leadership::confirm_reads() {
-    rounds_.confirm(log_.members().reached([&](const member_id& id) {
-        const replica_progress* const peer = find(id);
-        return peer != nullptr ? peer->answered_round : id == out_.self() ? rounds_.latest() : 0;
-    }));
+    if (rounds_.has_unanswered()) {
+        rounds_.confirm(log_.members().reached([&](const member_id& id) {
+            const replica_progress* const peer = find(id);
+            return peer != nullptr ? peer->answered_round : id == out_.self() ? rounds_.latest() : 0;
+        }));
+    }
     if (!is_ready_to_read()) {
         return;
     }

@@ -29,6 +29,8 @@ public:
 
     [[nodiscard]] bool has_reads() const noexcept { return !reads_.empty(); }
 
+    [[nodiscard]] bool has_unanswered() const noexcept { return !unanswered_.empty(); }
+
     /// True if a read is waiting for a round that has not begun.
     [[nodiscard]] bool needs_round() const noexcept { return has_reads() && reads_.back().round > latest_; }
 

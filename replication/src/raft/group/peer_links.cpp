@@ -196,19 +196,21 @@ void peer_links::send_steps(link_id link, std::vector<group_message>& messages, 
     // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
     // time out and start an election.
     constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
-    codec::raft_steps steps;
     std::size_t bytes = 0;
     for (const group_message& each : messages) {
         const std::size_t size = bytes_of(each.content);
         if (bytes > 0 && bytes + size > frame_bytes_wanted) {
-            out.send(link, codec::encode(std::exchange(steps, {}), {}, lane));
+            out.send(link, codec::encode(steps_, {}, lane));
             bytes = 0;
         }
-        add_step(steps, each.group, each.cluster_id, each.content);
+        if (bytes == 0) {
+            clear_steps(steps_);
+        }
+        add_step(steps_, each.group, each.cluster_id, each.content);
         bytes += size;
     }
     if (bytes > 0) {
-        out.send(link, codec::encode(steps, {}, lane));
+        out.send(link, codec::encode(steps_, {}, lane));
     }
     messages.clear();
 }

@@ -139,10 +139,10 @@ private:
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
     [[nodiscard]] std::optional<std::size_t> direct_index_of(node_id node) const noexcept;
-    static void flush_messages(peer& to, protocol_output& out);
+    void flush_messages(peer& to, protocol_output& out);
     /// Clears `messages`.
-    static void send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
-                           protocol_output& out);
+    void send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
+                    protocol_output& out);
 
     static constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
 
@@ -151,6 +151,8 @@ private:
     net::monotonic_time next_flush_ = net::no_deadline;
     /// Oldest first.
     std::vector<peer> peers_;
+    /// The frame that send_steps() fills. Kept between the calls only to reuse its memory.
+    codec::raft_steps steps_;
 };
 
 } // namespace phoenix::replication::raft

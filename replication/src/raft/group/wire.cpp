@@ -1,11 +1,13 @@
 #include "raft/group/wire.hpp"
 
+#include <phoenix/codec/detail/generated/message_list.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/input_checks.hpp"
 
 #include <algorithm>
 #include <memory>
+#include <tuple>
 #include <variant>
 
 namespace phoenix::replication::raft {
@@ -133,6 +135,10 @@ void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_
                         .term = from.term.value,
                         .cluster_id = cluster_id,
                         .kind = std::visit(step_writer{to}, from.body)});
+}
+
+void clear_steps(codec::raft_steps& all) noexcept {
+    std::apply([](auto&... lists) { (lists.clear(), ...); }, members_of(all));
 }
 
 std::size_t bytes_of(const message& from) noexcept {

@@ -15,6 +15,9 @@ namespace phoenix::replication::raft {
 /// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
 void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from);
 
+/// Removes all messages, and keeps the memory of the lists.
+void clear_steps(codec::raft_steps& all) noexcept;
+
 /// The approximate size of a message without entries in a frame.
 inline constexpr std::size_t step_bytes = sizeof(codec::raft_step) + 48;
 

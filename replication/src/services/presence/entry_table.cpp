@@ -42,7 +42,7 @@ codec::presence_fetch entry_table::next_fetch() const noexcept {
 }
 
 codec::presence_page entry_table::page_for(const codec::presence_fetch& asked, std::size_t bytes_max) const {
-    codec::presence_page page;
+    codec::presence_page page{.owner = asked.owner};
     if (!is_complete() || version_ < asked.target || version_ <= asked.version) {
         return page;
     }

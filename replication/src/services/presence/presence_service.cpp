@@ -549,6 +549,11 @@ void presence_service::receive_page(link_id link, const crdt::replica_id& proces
         owner.offers.erase(link);
         return;
     }
+    if (from_wire(page.owner) != id) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("presence_page: expected the entries of {}, found those of {}", to_string(id),
+                                to_string(from_wire(page.owner))));
+    }
     ++revision_;
     resets_ += page.is_reset && owner.entries.version() > 0 ? 1 : 0;
     owner.entries.apply(std::move(page), notifier_of(id, owner));
@@ -709,7 +714,7 @@ bool presence_service::serve(net::monotonic_time now, link_id link, link_state& 
     const std::size_t bytes_max = std::min<std::size_t>(presence_page_bytes, frames_.frame_bytes_max) -
                                   codec::presence_overhead_bytes - codec::rpc_reply::overhead_bytes;
     calls_->reply(call, found != owners_.end() ? found->second.entries.page_for(asked, bytes_max)
-                                               : codec::presence_page{});
+                                               : codec::presence_page{asked.owner});
     to.requests.pop_front();
     return !to.requests.empty();
 }
