@@ -23,6 +23,7 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -365,9 +366,14 @@ struct state_machine {
         for (std::vector<const State*> open{&from}; !open.empty();) {
             const State& state = *open.back();
             open.pop_back();
-            for (const auto& [source, target] : transitions) {
-                if (source == state && reached.insert(target).second &&
-                    (avoided == nullptr || target != *avoided)) {
+            // The transitions from one state are adjacent. A State need not have a lowest value to search for.
+            auto next = transitions.lower_bound({state, state});
+            while (next != transitions.begin() && std::prev(next)->first == state) {
+                --next;
+            }
+            for (; next != transitions.end() && next->first == state; ++next) {
+                const State& target = next->second;
+                if (reached.insert(target).second && (avoided == nullptr || target != *avoided)) {
                     open.push_back(&target);
                 }
             }
