@@ -84,13 +84,13 @@ void begin_transfer(lab& bench, int frames) {
 BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
     delta_options options;
     options.batch_changes_max = 10;
-    options.batch_interval_min = 1s;
     options.batch_interval_max = 1s;
     lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     bench.hold(0, 1);
-    add(bench, 0, "first", "tea");
+    // A large batch gives the peer a backlog, so the next one would stay open for a second.
+    add(bench, 0, "first", std::string(20'000, 'x'));
     bench.pass(1ms);
     BOOST_TEST(bench.machine(0).counters().batches_made == 1U);
     for (int i = 0; i < 9; ++i) {

@@ -4,6 +4,8 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <cstdint>
+#include <random>
 #include <string>
 
 namespace phoenix::replication::testing {
@@ -54,14 +56,46 @@ BOOST_AUTO_TEST_CASE(infrequent_changes_are_sent_at_once_but_acknowledged_togeth
     BOOST_TEST(bench.holders(0, 100) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(frequent_changes_share_batches) {
+BOOST_AUTO_TEST_CASE(changes_share_batches_while_the_load_lasts) {
     lab bench = quiet_mesh(2);
-    for (int number = 1; number <= 100; ++number) {
-        bench.count(0, "hits", 1);
-        bench.pass(25us);
-        BOOST_TEST_REQUIRE(bench.count(1, "hits") >= number - 10);
+    std::int64_t number = 0;
+    const auto batches_for_a_hundred = [&](net::nanoseconds gap) {
+        const std::uint64_t before = bench.machine(0).counters().batches_made;
+        for (const std::int64_t last = number + 100; number < last;) {
+            bench.count(0, "hits", 1);
+            bench.pass(gap);
+            BOOST_TEST_REQUIRE(bench.count(1, "hits") >= ++number - 10);
+        }
+        return bench.machine(0).counters().batches_made - before;
+    };
+    for (int round = 0; round < 3; ++round) {
+        batches_for_a_hundred(25us);
     }
-    BOOST_TEST(bench.machine(0).counters().batches_made == 11U);
+    BOOST_TEST(batches_for_a_hundred(25us) <= 11U);
+    BOOST_TEST(batches_for_a_hundred(50us) >= 90U);
+}
+
+BOOST_AUTO_TEST_CASE(changes_at_random_times_do_not_wait) {
+    lab bench = quiet_mesh(2);
+    std::mt19937 random(7);
+    std::exponential_distribution<double> gap_ns(20'000 / 1e9);
+    for (int number = 1; number <= 2000; ++number) {
+        bench.count(0, "hits", 1);
+        bench.pass(0ns);
+        BOOST_TEST_REQUIRE(bench.count(1, "hits") == number);
+        bench.pass(net::nanoseconds(static_cast<std::int64_t>(gap_ns(random))));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_change_right_after_one_burst_does_not_wait) {
+    lab bench = quiet_mesh(2);
+    for (int number = 0; number < 100; ++number) {
+        bench.count(0, "hits", 1);
+    }
+    bench.pass(1us);
+    bench.count(0, "hits", 1);
+    bench.pass(0ns);
+    BOOST_TEST(bench.count(1, "hits") == 101);
 }
 
 BOOST_AUTO_TEST_CASE(a_change_does_not_wait_if_few_others_would_share_its_batch) {

@@ -94,10 +94,15 @@ BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing
     write(1);
     world.run_for(100us);
     BOOST_TEST(scrape(*one).reason() == "awaiting_ack");
+    // These two batches use up the budget of changes that are sent at once.
+    for (int burst = 0; burst < 2; ++burst) {
+        write(16, 1);
+        world.run_for(1us);
+    }
     write(1);
-    world.run_for(1ms);
+    world.run_for(100us);
     BOOST_TEST(scrape(*one).reason() == "pacing");
-    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches") == 1);
+    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches") == 3);
     BOOST_TEST(reaches("idle"));
     const scrape after(*one);
     BOOST_TEST(after.value("phoenix_peer_backlog_batches") == 0);

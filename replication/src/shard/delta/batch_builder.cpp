@@ -5,6 +5,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 namespace phoenix::replication {
@@ -17,8 +18,10 @@ constexpr std::size_t writer_kept_bytes = 1024UL * 1024;
 /// Upper bound for the part of a frame's size that does not depend on its entries.
 constexpr std::size_t frame_overhead = 256;
 
-/// A change waits for further changes only if at least this many can be expected before the batch is due.
-constexpr int collected_changes_min = 4;
+/// The budget of changes that are sent without delay grows by this many in each delta_options::batch_interval_min.
+constexpr std::int64_t unpaced_changes_per_interval = 8;
+/// The budget holds the growth of this many intervals, so that writes which come close together by chance do not wait.
+constexpr std::int64_t budget_intervals = 4;
 
 } // namespace
 
@@ -34,10 +37,7 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
     }
     net::monotonic_time due = net::later(open_since_, context_.options.batch_interval_max);
     if (earlier == in_flight::little) {
-        const net::nanoseconds interval = context_.options.batch_interval_min;
-        const auto changes = static_cast<std::int64_t>(context_.objects.pending_changes());
-        const bool is_sparse = (open_since_ - last_made_) / changes >= interval / collected_changes_min;
-        due = std::min(due, is_sparse ? now : net::later(last_made_, interval));
+        due = std::min(due, paced_until_);
     }
     if (due <= now || earlier == in_flight::nothing ||
         context_.objects.pending_changes() >= context_.options.batch_changes_max) {
@@ -48,7 +48,19 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
     return due;
 }
 
+void batch_builder::spend_budget(net::monotonic_time now, std::size_t changes) noexcept {
+    const auto interval =
+        std::min<net::nanoseconds>(context_.options.batch_interval_min, std::chrono::hours(1));
+    // One burst takes at most half of the budget: it has needed only one batch, and says little about the load.
+    const auto counted =
+        std::min(static_cast<std::int64_t>(changes), unpaced_changes_per_interval * budget_intervals / 2);
+    paced_until_ = std::max(paced_until_, now - budget_intervals * interval) +
+                   counted * interval / unpaced_changes_per_interval;
+    paced_until_ = std::min(paced_until_, now + interval);
+}
+
 std::uint64_t batch_builder::close(net::monotonic_time now) {
+    spend_budget(now, context_.objects.pending_changes());
     closing run;
     run.all = context_.objects.sorted_pending();
     run.must_be_atomic = context_.objects.is_kept_together();
@@ -61,7 +73,9 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
         if (!writer_.empty()) {
             end_batch(now, run, run.all.size());
         }
-        end_atomic(now, run);
+        if (!run.atomic.empty()) {
+            end_atomic(now, run);
+        }
         settle(run, run.all.size());
     } catch (...) {
         context_.objects.sweep_pending();
@@ -110,7 +124,9 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
     }
     const codec::batch_head head = next_head();
     const std::size_t changes = writer_.size();
-    log(now, head.first, head.last, changes, {writer_.finish(head)});
+    std::vector<codec::frame> frames;
+    frames.push_back(writer_.finish(head));
+    log(now, head.first, head.last, changes, std::move(frames));
     settle(run, end);
 }
 
@@ -165,7 +181,7 @@ void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_
 }
 
 void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
-    const bool is_atomic = run.must_be_atomic && !run.atomic.empty();
+    const bool is_atomic = run.must_be_atomic;
     const std::uint64_t first = next_head().first;
     const std::uint64_t last = first + run.atomic.size() - 1;
     std::vector<batch_piece> pieces;
@@ -225,7 +241,6 @@ void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint6
     const crdt::replica_id& self = context_.objects.self();
     context_.joined.append(self,
                            {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
-    last_made_ = now;
     last_number_ = last;
     ++context_.counters.batches_made;
     // The next ack tells peers that this node has the batch. They also learn that from the batch itself,

@@ -4,9 +4,11 @@
 //   own.close_if_due(now, in_flight::nothing);      // at the end of each turn
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
-// The changes of each object are joined into one delta until the batch is closed. The batch is closed at the end of the
-// event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches
-// are at least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
+// The changes of each object are joined into one delta until the batch is closed, usually at the end of the event
+// loop's turn. Under sustained load, batches are paced, since a batch costs far more than a change. A token bucket tells
+// load from chance: only when the changes have used up its budget do they wait, for at most
+// delta_options::batch_interval_min. They wait longer if a peer has a backlog, and not at all if no earlier batch of
+// this node is in flight.
 //
 // Changes that are kept together (object_store::keep_together) fill one or more batches, which form an atomic
 // batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
@@ -81,6 +83,7 @@ private:
         std::size_t atomic_bytes = 0;
     };
 
+    void spend_budget(net::monotonic_time now, std::size_t changes) noexcept;
     void add(net::monotonic_time now, closing& run, std::size_t index);
     /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
@@ -114,7 +117,8 @@ private:
     std::vector<std::weak_ptr<large_batch>> unchecked_;
     /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
-    net::monotonic_time last_made_{};
+    /// The token bucket. Its budget is used up until this time, and has been growing since then.
+    net::monotonic_time paced_until_ = net::monotonic_time::min();
     std::uint64_t last_number_ = 0;
 };
 

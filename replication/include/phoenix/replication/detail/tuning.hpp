@@ -110,9 +110,9 @@ struct delta_tuning {
     /// delta counts as large if it exceeds this size and needs several frames (large_delta.hpp).
     std::size_t step_bytes = 256UL * 1024;
 
-    /// Minimum time between two batches of this node while changes are frequent and the earlier batch is
-    /// unacknowledged. Changes are frequent if at least four are made in this time. node::mark() does not wait. Zero
-    /// gives the lowest latency, but costs more processor time above about 16,000 changes per second.
+    /// The time for which a batch collects changes under sustained load, which is more than eight changes in this time.
+    /// node::mark() does not wait. Zero gives the lowest latency, but costs more processor time above 32,000 changes
+    /// per second.
     net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
 
     /// Maximum time that a batch stays open to collect changes. Reached when a peer has a backlog of earlier batches.
