@@ -2,12 +2,15 @@
 
 #include <phoenix/replication/error.hpp>
 
+#include <bit>
+#include <cstring>
 #include <string>
 #include <vector>
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/modes.h>
 
 namespace phoenix::replication {
 
@@ -38,33 +41,43 @@ bool equal_in_constant_time(const digest256& a, const digest256& b) noexcept {
     return CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }
 
-void gmac::free_cipher::operator()(evp_cipher_ctx_st* gone) const noexcept {
-    EVP_CIPHER_CTX_free(gone);
+// OpenSSL's GCM mode, given OpenSSL's AES as its block cipher. EVP_aes_256_gcm() makes the same tags with the same
+// code. But for each tag, it looks up 17 parameters by name, which takes far longer than the tag of a small record.
+struct gmac::state {
+    static void encrypt_block(const unsigned char* in, unsigned char* out, const void* key) {
+        const auto& self = *static_cast<const state*>(key);
+        // After a failure, `out` is undefined. A tag made from it could reveal the key of GHASH.
+        self.has_failed = EVP_Cipher(self.aes.get(), out, in, 16) <= 0 || self.has_failed;
+    }
+
+    std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> aes{EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free};
+    std::unique_ptr<GCM128_CONTEXT, void (*)(GCM128_CONTEXT*)> gcm{nullptr, CRYPTO_gcm128_release};
+    mutable bool has_failed = false;
+};
+
+gmac::gmac(const digest256& key) : state_(std::make_unique<state>()) {
+    expect_success(state_->aes != nullptr &&
+                       EVP_EncryptInit_ex(state_->aes.get(), EVP_aes_256_ecb(), nullptr,
+                                          reinterpret_cast<const unsigned char*>(key.data()), nullptr) == 1,
+                   "AES");
+    state_->gcm.reset(CRYPTO_gcm128_new(state_.get(), state::encrypt_block));
+    expect_success(state_->gcm != nullptr && !state_->has_failed, "AES-GMAC");
 }
 
-gmac::gmac(const digest256& key) : cipher_(EVP_CIPHER_CTX_new()) {
-    expect_success(cipher_ != nullptr &&
-                       EVP_EncryptInit_ex(cipher_.get(), EVP_aes_256_gcm(), nullptr,
-                                          reinterpret_cast<const unsigned char*>(key.data()), nullptr) == 1,
-                   "AES-GMAC");
-}
+gmac::~gmac() = default;
 
 gmac::tag gmac::sign(std::uint64_t number, std::span<const std::byte> message) {
+    static_assert(std::endian::native == std::endian::little,
+                  "the nonce begins with the number's lowest byte");
     std::array<unsigned char, 12> nonce{};
-    for (std::size_t at = 0; at < sizeof number; ++at) {
-        nonce[at] = static_cast<unsigned char>(number >> (8 * at));
-    }
-    EVP_CIPHER_CTX* const cipher = cipher_.get();
-    tag made{};
-    int size = 0;
+    std::memcpy(nonce.data(), &number, sizeof number);
+    GCM128_CONTEXT* const gcm = state_->gcm.get();
+    CRYPTO_gcm128_setiv(gcm, nonce.data(), nonce.size());
     // GMAC is GCM with the whole message as associated data, and nothing to encrypt.
-    expect_success(
-        EVP_EncryptInit_ex(cipher, nullptr, nullptr, nullptr, nonce.data()) == 1 &&
-            EVP_EncryptUpdate(cipher, nullptr, &size, reinterpret_cast<const unsigned char*>(message.data()),
-                              static_cast<int>(message.size())) == 1 &&
-            EVP_EncryptFinal_ex(cipher, reinterpret_cast<unsigned char*>(made.data()), &size) == 1 &&
-            EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_GET_TAG, sizeof made, made.data()) == 1,
-        "AES-GMAC");
+    const auto* const bytes = reinterpret_cast<const unsigned char*>(message.data());
+    expect_success(CRYPTO_gcm128_aad(gcm, bytes, message.size()) == 0 && !state_->has_failed, "AES-GMAC");
+    tag made{};
+    CRYPTO_gcm128_tag(gcm, reinterpret_cast<unsigned char*>(made.data()), made.size());
     return made;
 }
 

@@ -10,8 +10,6 @@
 #include <span>
 #include <string_view>
 
-struct evp_cipher_ctx_st;
-
 namespace phoenix::replication {
 
 /// Returns the HMAC (RFC 2104) of `label` followed by `message`.
@@ -27,6 +25,7 @@ public:
     using tag = std::array<std::byte, 16>;
 
     explicit gmac(const digest256& key);
+    ~gmac();
 
     /// Two tags with the same number but different messages let an observer forge tags, so publish at most one.
     [[nodiscard]] tag sign(std::uint64_t number, std::span<const std::byte> message);
@@ -36,11 +35,9 @@ public:
                               std::span<const std::byte, sizeof(tag)> claimed);
 
 private:
-    struct free_cipher {
-        void operator()(evp_cipher_ctx_st* gone) const noexcept;
-    };
+    struct state;
 
-    std::unique_ptr<evp_cipher_ctx_st, free_cipher> cipher_;
+    const std::unique_ptr<state> state_;
 };
 
 } // namespace phoenix::replication
