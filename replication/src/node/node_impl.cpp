@@ -99,7 +99,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
                                              options.directory, durability_options_of(options))),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
-      shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, *this, log_.get()},
+      shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, shard_work_, *this, log_.get()},
              first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
       placed_(
@@ -124,7 +124,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     // Added before the shard, so that a peer's time arrives before the ack that ends loading.
     add(clocks_);
     for (protocol* const each : shard_.protocols()) {
-        add(*each);
+        add(*each, tick_group::shard);
     }
     add_optional_parts(options);
     add(*rpc_.service());
@@ -167,13 +167,16 @@ void node_impl::add_optional_parts(const node_options& options) {
     add(*parts_.clients);
 }
 
-void node_impl::add(service& added) {
+void node_impl::add(service& added, tick_group group) {
     added.attach({loop_, self(), rpc_, internals_});
     for (protocol* const each : added.protocols()) {
         if (each != &added) {
-            add(*each);
+            add(*each, group);
+        } else if (std::ranges::count(each->kinds(), codec::frame_kind::raft_steps) > 0) {
+            protocols_.add(*each, tick_group::raft);
+            each->set_host([this] { raft_work_.set(); });
         } else {
-            protocols_.add(*each);
+            protocols_.add(*each, group);
             each->set_host([this] { work_.set(); });
         }
     }
@@ -297,7 +300,9 @@ net::task<> node_impl::recover() {
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->tasks_ = &children;
-    children.spawn(self->synchronize());
+    children.spawn(self->tick_on(&self->work_, std::nullopt));
+    children.spawn(self->tick_on(&self->shard_work_, tick_group::shard));
+    children.spawn(self->tick_on(&self->raft_work_, tick_group::raft));
     self->shard_.start(children);
     if (self->log_) {
         children.spawn(self->log_->run());
@@ -340,23 +345,37 @@ net::task<result<>> node_impl::until_durable() {
     co_return co_await log_->until_durable();
 }
 
-net::task<> node_impl::synchronize() {
+net::task<> node_impl::tick_on(net::event* cause, std::optional<tick_group> only) {
     for (bool is_repeated = false;;) {
-        co_await work_.wait();
-        work_.reset();
-        tick();
+        co_await cause->wait();
+        // A tick of all protocols may have done the work since the wake-up, or may be about to do it.
+        if (only && (!cause->is_set() || work_.is_set())) {
+            cause->reset();
+            continue;
+        }
+        cause->reset();
+        tick(only);
         // Ticks that keep causing further ones, as the collection of packed objects does, must not share a turn.
-        if (std::exchange(is_repeated, work_.is_set()) && is_repeated) {
+        const bool has_more = work_.is_set() || shard_work_.is_set() || raft_work_.is_set();
+        if (std::exchange(is_repeated, has_more) && is_repeated) {
             co_await net::next_turn();
         }
     }
 }
 
-void node_impl::tick() {
+void node_impl::tick(std::optional<tick_group> only) {
     const auto close = [this](session& which, const protocol_output::failed_link& failed) {
         mesh_.close(which, failed.is_violation ? close_reason::protocol_violation : close_reason::too_slow,
                     failed.why);
     };
+    if (only == tick_group::raft) {
+        protocols_.tick(loop_.now(), close, only);
+        return next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
+    }
+    if (!only) {
+        shard_work_.reset();
+        raft_work_.reset();
+    }
     if (std::exchange(have_targets_changed_, false)) {
         mark_named_members();
         enforce_bans();
@@ -366,14 +385,26 @@ void node_impl::tick() {
         log_->tick();
     }
     shard_.before_tick();
-    shard_.notify(protocols_.tick(loop_.now(), close));
+    shard_.notify(protocols_.tick(loop_.now(), close, only));
     renew_if_due();
     shard_.advance();
     if (is_review_due_ && !shard_.is_loading()) [[unlikely]] {
         review_own_copy();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
-    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due(), packing_due}));
+    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due});
+    next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
+}
+
+net::event& node_impl::work_after(codec::frame_kind received) noexcept {
+    switch (received) {
+    case codec::frame_kind::batch:
+        return shard_work_;
+    case codec::frame_kind::raft_steps:
+        return raft_work_;
+    default:
+        return work_;
+    }
 }
 
 named_peers node_impl::expected_peers() const {
@@ -462,7 +493,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     if (frame.kind() == codec::frame_kind::ack) {
         refused_by_ = refused_by_ == from.peer().replica.node ? node_id() : refused_by_;
     }
-    work_.set();
+    work_after(frame.kind()).set();
     check_fenced();
 }
 

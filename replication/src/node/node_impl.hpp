@@ -64,7 +64,7 @@ public:
     /// Wakes the tasks that wait for this node. Must be called after run(), however it has ended.
     void close() noexcept;
 
-    void add(service& added);
+    void add(service& added, tick_group group = tick_group::others);
 
     /// Registers the types of a service's own objects. Throws errc::invalid_options if the node runs.
     void add_types(const node_options& options, const std::function<void(type_registry&)>& add_to);
@@ -140,8 +140,11 @@ private:
     void begin_incarnation(std::uint64_t incarnation);
 
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
-    [[nodiscard]] net::task<> synchronize();
-    void tick();
+    /// Calls tick() whenever `cause` is set.
+    [[nodiscard]] net::task<> tick_on(net::event* cause, std::optional<tick_group> only);
+    void tick(std::optional<tick_group> only);
+    /// Returns the event for the protocols that a frame of this kind concerns.
+    [[nodiscard]] net::event& work_after(codec::frame_kind received) noexcept;
     void set_fenced(bool is_fenced);
     void stop_writing(std::uint64_t later);
     /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
@@ -292,8 +295,11 @@ private:
     /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
     const std::size_t initial_members_;
     type_registry types_;
-    /// Set when tick() is to be called.
+    /// Set when all protocols need a tick. Many of them watch the state of others, so this is the safe choice.
     net::event work_;
+    /// Set when objects have changed, and when Raft has work. These need the tick of only one group.
+    net::event shard_work_;
+    net::event raft_work_;
     member_list list_;
     member_exchange members_;
     clock_exchange clocks_;
@@ -321,6 +327,8 @@ private:
     /// The collectors of this node and of its protocols.
     std::vector<telemetry::registration> collectors_;
     net::event_timer next_tick_{loop_, work_};
+    /// The time at which the shard needs a tick, apart from its protocols.
+    net::monotonic_time shard_due_ = net::no_deadline;
     net::event stop_requested_;
     std::function<net::task<>()> while_stopping_;
     /// The scope of serve(); valid during each tick.

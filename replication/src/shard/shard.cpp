@@ -25,9 +25,9 @@ constexpr std::size_t unsynced_share_min = 32UL * 1024;
 } // namespace
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
-    : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
-      name_(options.name), objects_(given.types, self, options.store),
-      delta_(objects_, members_.list(), options.delta),
+    : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work),
+      own_work_(given.own_work), host_(given.host), name_(options.name),
+      objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
       repair_(loop_, objects_, progress(), given.calls, options.repair, options.delta.frames,
               options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
@@ -111,7 +111,7 @@ void shard::changed_locally(const stored_object& object) noexcept {
     }
     if (!is_collecting_ || subscribers_.changes().reports_local(object) ||
         objects_.pending_changes() >= delta_.options().batch_changes_max) {
-        work_.set();
+        own_work_.set();
     }
     if (is_batch_full()) [[unlikely]] {
         batch_filled_.set_urgently();

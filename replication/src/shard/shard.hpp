@@ -1,6 +1,6 @@
 // A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
 //
-//   shard replica({loop, types, members, clocks, calls, work, host, log}, self, options);
+//   shard replica({loop, types, members, clocks, calls, work, own_work, host, log}, self, options);
 //   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
 //   co_await log->recover(has_peers, create_copy);
 //   replica.start(children);
@@ -100,8 +100,9 @@ public:
         clock_exchange& clocks;
         /// Has the same links as the shard's protocols.
         rpc_service& calls;
-        /// The shard sets this event when it needs a tick.
+        /// The shard sets these events when it needs a tick. It sets `own_work` if only objects have changed.
         net::event& work;
+        net::event& own_work;
         shard_host& host;
         /// Null if the node has no directory.
         shard_log* log;
@@ -290,12 +291,13 @@ private:
 
     void changed_locally(const stored_object& object) noexcept override;
 
-    void changed_remotely(const stored_object& /*object*/) noexcept override { work_.set(); }
+    void changed_remotely(const stored_object& /*object*/) noexcept override { own_work_.set(); }
 
     net::loop& loop_;
     member_exchange& members_;
     clock_exchange& clocks_;
     net::event& work_;
+    net::event& own_work_;
     shard_host& host_;
     const std::string name_;
     object_store objects_;

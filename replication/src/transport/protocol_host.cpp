@@ -52,7 +52,7 @@ protocol_host::~protocol_host() {
     }
 }
 
-void protocol_host::add(protocol& added) {
+void protocol_host::add(protocol& added, tick_group group) {
     for (const codec::frame_kind kind : added.kinds()) {
         const auto number = static_cast<std::uint8_t>(kind);
         const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
@@ -63,7 +63,7 @@ void protocol_host::add(protocol& added) {
                             number));
         }
     }
-    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added)});
+    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added), group});
     const hosted& entry = protocols_.back();
     if (entry.builtin != nullptr) {
         builtins_.push_back(entry.builtin);
@@ -183,9 +183,12 @@ void protocol_host::run_guarded(net::monotonic_time now, hosted& owner, Work wor
     }
 }
 
-bool protocol_host::tick(net::monotonic_time now, const closer& close) {
+bool protocol_host::tick(net::monotonic_time now, const closer& close, std::optional<tick_group> only) {
     bool has_sent = false;
     for (hosted& each : protocols_) {
+        if (only && each.group != *only) {
+            continue;
+        }
         each.retry = net::no_deadline;
         run_guarded(now, each, [&] { each.self->tick(now, out_); });
         if (out_.empty()) {

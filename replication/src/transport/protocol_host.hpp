@@ -24,6 +24,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -33,6 +34,9 @@ namespace phoenix::replication::detail {
 
 /// The component name in the log records of a node and its protocols.
 inline constexpr std::string_view node_component = "replication.node";
+
+/// The groups of protocols that can tick without the others. The node's most frequent events concern only one of them.
+enum class tick_group : std::uint8_t { shard, raft, others };
 
 class protocol_host {
 public:
@@ -48,7 +52,7 @@ public:
 
     /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
     /// is in use already, or would be refused by peers. The protocol gets the links that are up.
-    void add(protocol& added);
+    void add(protocol& added, tick_group group = tick_group::others);
 
     /// Applies the protocols' present windows to all links.
     void update_windows() noexcept;
@@ -76,9 +80,9 @@ public:
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                  bool is_held_back = false);
 
-    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
-    /// reports and acknowledgements. An exception of one protocol does not affect the others.
-    bool tick(net::monotonic_time now, const closer& close);
+    /// Calls tick() of all protocols, or of `only` one group, and sends their output. Returns true if the output contained
+    /// frames other than reports and acknowledgements. An exception of one protocol does not affect the others.
+    bool tick(net::monotonic_time now, const closer& close, std::optional<tick_group> only = {});
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept;
 
@@ -126,6 +130,7 @@ private:
         protocol* self;
         /// The same object; null unless it is a builtin_protocol.
         builtin_protocol* builtin;
+        tick_group group;
         /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
         traffic sent = {};

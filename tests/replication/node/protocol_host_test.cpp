@@ -34,6 +34,7 @@ public:
     void greet() const { request_tick(); }
 
     std::string complaint;
+    std::size_t ticks = 0;
     std::vector<std::byte> payload;
     codec::lane lane = codec::lane::control;
     std::uint64_t window = 0;
@@ -50,6 +51,7 @@ private:
     void receive(net::monotonic_time, link_id, const codec::received_frame&) override {}
 
     void tick(net::monotonic_time, protocol_output& out) override {
+        ++ticks;
         for (const link_id link : links_) {
             out.send(link, codec::frame::of(kind_, lane, payload));
         }
@@ -147,6 +149,26 @@ BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     here.world.run_for(1s);
     BOOST_TEST(two->open<words>("words")->contains(large));
     BOOST_TEST(!one.has_said("left unread"));
+}
+
+BOOST_AUTO_TEST_CASE(writes_do_not_tick_the_protocols_that_they_do_not_concern) {
+    test_cluster here;
+    test_node& one = here.add(test_cluster::options(1));
+    test_node& two = here.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    const auto bystander = std::make_shared<greeting_protocol>(codec::frame_kind{200});
+    two.on_start = [&](node& peer) {
+        peer.admin().add_service(bystander);
+    };
+    here.world.run_for(2500ms);
+    const std::size_t before = bystander->ticks;
+    for (int round = 0; round < 20; ++round) {
+        for (test_node* const writer : {&one, &two}) {
+            (*writer)->open<counter>("hits").update([](auto count) { count.increment(); });
+        }
+        here.world.run_for(200us);
+    }
+    BOOST_TEST(two->open<counter>("hits")->value() > 30);
+    BOOST_TEST(bystander->ticks - before < 5U);
 }
 
 BOOST_AUTO_TEST_CASE(a_protocol_that_throws_does_not_stop_the_others) {

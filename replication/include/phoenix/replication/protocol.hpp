@@ -207,8 +207,8 @@ public:
     virtual void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) = 0;
 
     /// Produces all output that is due. Called at the time given by next_tick(). Also called at the end of a turn of
-    /// the event loop if a frame arrived, a link changed or request_tick() was called in that turn. Further calls are
-    /// possible at any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
+    /// the event loop if one of its frames arrived, a link changed or request_tick() was called in that turn. Further calls
+    /// are possible at any time. If tick() throws, the node logs the exception, and calls tick() again within a second.
     virtual void tick(net::monotonic_time now, protocol_output& out) = 0;
 
     /// Returns the latest time for the next tick(); net::no_deadline if the protocol only waits for events.
@@ -230,7 +230,7 @@ public:
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 
 protected:
-    /// Makes the node call tick() at the end of this turn. Not needed after a frame or a link change.
+    /// Makes the node call tick() at the end of this turn. Not needed in receive(), link_up() or link_down().
     void request_tick() const {
         if (request_tick_) {
             request_tick_();
