@@ -89,27 +89,28 @@ template <class Table>
     return columns;
 }
 
-[[nodiscard]] std::size_t bytes_of(const entry_columns& columns) noexcept {
-    return bytes_a_run * columns.types.size() + bytes_an_entry * columns.key_ends.size() +
-           columns.keys.size() + columns.deltas.size();
-}
-
-/// The positions of the columns in a message that is being built. The order of the members determines the layout.
+/// The columns in a message that is being built.
 struct written_columns {
-    written_columns(message_builder& out, const entry_columns& from)
-        : deltas(out.column(from.deltas)), keys(out.column(from.keys)),
-          delta_ends(out.column(from.delta_ends)), key_ends(out.column(from.key_ends)),
-          type_ends(out.column(from.type_ends)), types(out.column(from.types)) {}
+    written_columns(message_builder& out, const entry_columns& from) {
+        const auto for_each = [&](auto visit) {
+            visit(deltas, from.deltas);
+            visit(keys, from.keys);
+            visit(delta_ends, from.delta_ends);
+            visit(key_ends, from.key_ends);
+            visit(type_ends, from.type_ends);
+            visit(types, from.types);
+        };
+        for_each([](auto& column, auto values) { column.count(values); });
+        reserve_columns(out.flat(), deltas, keys, delta_ends, key_ends, type_ends, types);
+        for_each([](auto& column, auto values) { column.append(values); });
+    }
 
-    template <class Number>
-    using position = flatbuffers::Offset<flatbuffers::Vector<Number>>;
-
-    position<std::uint8_t> deltas;
-    position<std::uint8_t> keys;
-    position<std::uint32_t> delta_ends;
-    position<std::uint32_t> key_ends;
-    position<std::uint32_t> type_ends;
-    position<std::uint64_t> types;
+    column_writer<std::uint8_t> deltas;
+    column_writer<std::uint8_t> keys;
+    column_writer<std::uint32_t> delta_ends;
+    column_writer<std::uint32_t> key_ends;
+    column_writer<std::uint32_t> type_ends;
+    column_writer<std::uint64_t> types;
 };
 
 } // namespace
@@ -119,8 +120,7 @@ entries_writer::entries_writer(const limits& bounds) : bounds_(bounds) {
 }
 
 std::size_t entries_writer::bytes() const noexcept {
-    return fixed_bytes + bytes_a_run * types_.size() + bytes_an_entry * key_ends_.size() + keys_.size() +
-           deltas_.size();
+    return fixed_bytes + bytes_a_run * types_.size() + bytes_an_entry * size() + keys_.size + deltas_.size;
 }
 
 bool entries_writer::fits(std::size_t key_bytes, std::size_t delta_bytes) const noexcept {
@@ -136,8 +136,22 @@ bool entries_writer::has_room(std::size_t entries, std::size_t key_bytes,
                bounds_.frame_bytes_max;
 }
 
-void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
-                         std::span<const std::byte> delta) {
+void entries_writer::string_column::append(std::span<const std::byte> added) {
+    if (size + added.size() > room.size()) [[unlikely]] {
+        room.resize(std::max(size + added.size(), 2 * room.size()));
+    }
+    ends.push_back(static_cast<std::uint32_t>(size + added.size()));
+    std::copy(added.begin(), added.end(), room.data() + size);
+    size += added.size();
+}
+
+void entries_writer::string_column::clear() noexcept {
+    ends.clear();
+    size = 0;
+}
+
+[[gnu::flatten]] void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
+                                          std::span<const std::byte> delta) {
     PHOENIX_ASSERT(fits(key.size(), delta.size()),
                    "an entry must fit: call fits() first, and finish the frame if it returns false",
                    key.size(), delta.size(), size(), bytes());
@@ -147,60 +161,50 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
         types_.push_back(type);
         type_ends_.push_back(static_cast<std::uint32_t>(size()));
     } else {
-        const std::size_t before = size() == 1 ? 0 : key_ends_[size() - 2];
-        PHOENIX_ASSERT(compare(std::span(keys_).subspan(before), key) < 0,
+        const auto previous = columns().keys.subspan(size() == 1 ? 0 : keys_.ends[size() - 2]);
+        PHOENIX_ASSERT(compare(previous, key) < 0,
                        "entries of a type must be added in ascending order of key, each key once", type,
-                       size(), text(std::span(keys_).subspan(before)), text(key));
+                       size(), text(previous), text(key));
     }
     ++type_ends_.back();
-    keys_.insert(keys_.end(), key.begin(), key.end());
-    key_ends_.push_back(static_cast<std::uint32_t>(keys_.size()));
-    deltas_.insert(deltas_.end(), delta.begin(), delta.end());
-    delta_ends_.push_back(static_cast<std::uint32_t>(deltas_.size()));
-    PHOENIX_ASSERT(bytes() <= bounds_.frame_bytes_max, "a frame stays within its size limit", bytes(),
-                   bounds_.frame_bytes_max);
-    PHOENIX_ASSERT(type_ends_.size() == types_.size() && type_ends_.back() == size(),
-                   "the runs of entries with the same type cover all entries", types_.size(),
-                   type_ends_.size(), type_ends_.back(), size());
+    keys_.append(key);
+    deltas_.append(delta);
 }
 
 void entries_writer::clear() noexcept {
     types_.clear();
     type_ends_.clear();
-    key_ends_.clear();
     keys_.clear();
-    delta_ends_.clear();
     deltas_.clear();
 }
 
-entries_view entries_writer::entries() const noexcept {
-    return entries_view({types_, type_ends_, key_ends_, keys_, delta_ends_, deltas_});
+entry_columns entries_writer::columns() const noexcept {
+    return {types_,       type_ends_,
+            keys_.ends,   std::span(keys_.room).first(keys_.size),
+            deltas_.ends, std::span(deltas_.room).first(deltas_.size)};
 }
 
-frame entries_writer::finish(const batch_head& head) {
-    frame made = encode_batch(head, entries().columns_, bounds_);
+// Flattened, as is batch_view::read(): g++ would otherwise make a call for each step of FlatBuffers.
+[[gnu::flatten]] frame entries_writer::finish(const batch_head& head) {
+    check_head("batch", head);
+    message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes);
+    const written_columns all(out, columns());
+    frame made = out.finish(wire::CreateBatch(
+        out.flat(), head.origin.node, head.origin.incarnation, head.first, head.last, head.latest.wall_us,
+        head.latest.logical, all.types.offset(), all.type_ends.offset(), all.key_ends.offset(),
+        all.keys.offset(), all.delta_ends.offset(), all.deltas.offset(), head.group_last));
     clear();
     return made;
 }
 
 frame entries_writer::finish(std::uint64_t transfer, std::uint64_t sequence) {
     message_builder out(frame_kind::transfer_objects, bounds_, bytes() - fixed_bytes);
-    const written_columns all(out, entries().columns_);
-    frame made =
-        out.finish(wire::CreateTransferObjects(out.flat(), transfer, sequence, all.types, all.type_ends,
-                                               all.key_ends, all.keys, all.delta_ends, all.deltas));
+    const written_columns all(out, columns());
+    frame made = out.finish(wire::CreateTransferObjects(
+        out.flat(), transfer, sequence, all.types.offset(), all.type_ends.offset(), all.key_ends.offset(),
+        all.keys.offset(), all.delta_ends.offset(), all.deltas.offset()));
     clear();
     return made;
-}
-
-frame detail::encode_batch(const batch_head& head, const entry_columns& columns, const limits& bounds) {
-    check_head("batch", head);
-    message_builder out(frame_kind::batch, bounds, bytes_of(columns));
-    const written_columns all(out, columns);
-    return out.finish(wire::CreateBatch(out.flat(), head.origin.node, head.origin.incarnation, head.first,
-                                        head.last, head.latest.wall_us, head.latest.logical, all.types,
-                                        all.type_ends, all.key_ends, all.keys, all.delta_ends, all.deltas,
-                                        head.group_last));
 }
 
 entry entries_view::operator[](std::size_t index) const noexcept {
@@ -209,20 +213,12 @@ entry entries_view::operator[](std::size_t index) const noexcept {
     return at(index, static_cast<std::size_t>(run - columns_.type_ends.begin()));
 }
 
-batch_view batch_view::read(std::span<const std::byte> payload, const limits& bounds) {
+[[gnu::flatten]] batch_view batch_view::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Batch>(kind, payload, bounds);
     batch_view view;
     view.head_ = read_head(flat);
     check_head("batch", view.head_);
     view.entries_ = entries_view(read_entries(flat, bounds));
-    return view;
-}
-
-batch_view batch_view::read_trusted(std::span<const std::byte> payload) {
-    const auto& flat = *flatbuffers::GetRoot<wire::Batch>(payload.data());
-    batch_view view;
-    view.head_ = read_head(flat);
-    view.entries_ = entries_view(entry_columns_of(flat));
     return view;
 }
 

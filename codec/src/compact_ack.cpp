@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 namespace phoenix::codec {
 
@@ -84,6 +85,19 @@ frame ack_compactor::compact(const ack& message, const limits& bounds) {
         write_row(each);
     }
     return frame::of(frame_kind::compact_ack, lane::control, payload_, bounds);
+}
+
+frame ack_compactor::compact_if_large(frame original, const limits& bounds) {
+    // An ack of this size has one entry, and a writer may be waiting for it.
+    constexpr std::size_t receipt_bytes_max = 144;
+    // An ack with very large numbers grows in its compact form, though to less than twice its size.
+    if (const std::size_t bytes = original.payload().size();
+        bytes <= receipt_bytes_max || bytes > bounds.frame_bytes_max / 2) {
+        return original;
+    }
+    decode_trusted(original.payload(), decoded_);
+    frame compacted = compact(decoded_, bounds);
+    return compacted.empty() ? std::move(original) : std::move(compacted);
 }
 
 void ack_compactor::write_row(const peer_ack& row) {

@@ -61,21 +61,6 @@ std::string_view to_string(compression method) noexcept {
     return {};
 }
 
-frame_header frame_header::read(const std::byte* from) noexcept {
-    std::array<std::uint64_t, 2> words;
-    std::memcpy(words.data(), from, size);
-    const auto byte = [&](int index) {
-        return static_cast<std::uint8_t>(words[0] >> (8 * index));
-    };
-    return {.crc = static_cast<std::uint32_t>(words[0]),
-            .kind = static_cast<frame_kind>(byte(4)),
-            .lane = static_cast<codec::lane>(byte(5)),
-            .compression = static_cast<codec::compression>(byte(6)),
-            .flags = byte(7),
-            .length = static_cast<std::uint32_t>(words[1]),
-            .raw_length = static_cast<std::uint32_t>(words[1] >> 32)};
-}
-
 void frame_header::write(std::byte* to) const noexcept {
     const auto word = [](auto value) {
         return static_cast<std::uint64_t>(value);

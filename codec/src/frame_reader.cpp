@@ -45,6 +45,9 @@ std::optional<received_frame> frame_reader::next(std::span<const std::byte>& dat
     if (delivered_) {
         release_frame();
     }
+    if (data.empty()) {
+        return std::nullopt;
+    }
     if (held_ == 0 && data.size() >= frame_header::size && is_aligned(data.data())) {
         const frame_header header = checked_header(data.data());
         const std::size_t whole = frame_bytes(header.length);

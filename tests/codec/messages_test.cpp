@@ -240,7 +240,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 134);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 141);
-    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 13);
+    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 11);
     BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 30);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);

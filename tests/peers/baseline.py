@@ -379,7 +379,7 @@ def check_frames(given, folder):
 # --- The bytes of one link.
 
 def record_link(given, folder):
-    """Records all that a writing peer sends to another, with compression and short forms."""
+    """Records all that a writing peer sends to another, with compression."""
     with Cluster(given.program, CLUSTER, SECRET) as cluster:
         options = (*UNAUTHENTICATED, "--compression", "zlib")
         reader = add_plain_peer(cluster, 1, free_ports(1)[0], [], *options).start().ready()

@@ -1,8 +1,8 @@
 #include "buggy_proxy.hpp"
 
+#include <phoenix/codec/detail/compact_ack.hpp>
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/frame_reader.hpp>
-#include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/codec/detail/generated/rpc.hpp>
 #include <phoenix/codec/detail/keyspace_messages.hpp>
@@ -146,18 +146,10 @@ private:
         return codec::encode(message, {}, frame.on());
     }
 
-    /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are
-    /// always expanded, since a blind change could forge the data of other nodes.
+    /// Nodes send most acks in their compact form, whose fields no schema describes.
     [[nodiscard]] codec::frame expanded(const codec::received_frame& frame) {
-        if (frame.kind() == kind::batch || frame.kind() == kind::short_batch) {
-            // A node's own batches can republish the objects of others (uncovered_objects.hpp), and the short form
-            // hides their keys. The expander needs every batch, since a short one refers to its predecessor.
-            const codec::frame whole = expander_.expand(frame).share();
-            return has_sound_data(whole) ? whole : frame.share();
-        }
-        const bool is_short = frame.kind() == kind::compact_ack || frame.kind() == kind::short_envelope;
-        const bool is_wanted = expands_acks_ || frame.on() == codec::lane::bulk;
-        return (is_short && is_wanted ? expander_.expand(frame) : frame).share();
+        const bool is_wanted = expands_acks_ && frame.kind() == kind::compact_ack;
+        return is_wanted ? codec::encode(expander_.expand(frame.payload(), {})) : frame.share();
     }
 
     [[nodiscard]] codec::frame alter_envelope(const codec::frame& frame) {
@@ -221,8 +213,7 @@ private:
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;
-    /// Needs no identities, since it gets no `short_ack`.
-    codec::frame_expander expander_{{}, {}, {}};
+    codec::ack_expander expander_;
     codec::frame_reader fragments_{codec::limits{}};
     codec::frame_decompressor decompressor_{{}, replication::session_tuning().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;

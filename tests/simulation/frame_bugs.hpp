@@ -27,7 +27,7 @@ namespace phoenix::simulation {
 /// A part of the keys of all objects that the buggy member does not write.
 inline constexpr std::string_view sound_mark = "sound";
 
-/// Returns true if the frame contains `sound_mark`. The frame must be neither compressed nor in a short form.
+/// Returns true if the frame contains `sound_mark`. The frame must not be compressed.
 [[nodiscard]] bool has_sound_data(const codec::frame& frame);
 
 class frame_bugs {

@@ -119,7 +119,7 @@ void check(const welcome& message, const limits& /*bounds*/) {
         }
         previous = each.name;
     }
-    if ((message.compressions & ~short_forms_bit) != 0) {
+    if ((message.compressions & ~compact_acks_bit) != 0) {
         require_at_least("welcome.compression_window_bytes", compression_window_min,
                          message.compression_window_bytes);
     }

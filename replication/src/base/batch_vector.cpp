@@ -45,6 +45,14 @@ batch_vector::operator crdt::version_vector() const {
 }
 
 std::size_t batch_vector::position_of(const crdt::replica_id& origin) const noexcept {
+    // Most vectors have a few entries, and most searches are for one of them.
+    if (constexpr std::size_t few = 4; size() <= few) {
+        for (std::size_t index = 0; index < size(); ++index) {
+            if (entries_[index].replica == origin) {
+                return index;
+            }
+        }
+    }
     return static_cast<std::size_t>(std::ranges::lower_bound(*this, origin, {}, &entry::replica) - begin());
 }
 
@@ -56,7 +64,7 @@ std::uint64_t batch_vector::number_at(std::size_t index, const crdt::replica_id&
     return next == origin ? number : is_summary(number) ? retired : 0;
 }
 
-std::uint64_t batch_vector::at(const crdt::replica_id& origin) const noexcept {
+[[gnu::flatten]] std::uint64_t batch_vector::at(const crdt::replica_id& origin) const noexcept {
     return number_at(position_of(origin), origin);
 }
 

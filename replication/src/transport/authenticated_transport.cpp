@@ -44,21 +44,12 @@ std::optional<std::span<const std::byte>> authenticated_transport::try_read() {
     }
 }
 
-net::task<std::span<const std::byte>> authenticated_transport::read() {
-    for (;;) {
-        if (const auto data = next_record()) {
-            co_return *data;
-        }
-        arrived_ = co_await inner_->read();
-        if (arrived_.empty()) {
-            co_return end_of_input();
-        }
-    }
-}
-
 std::optional<std::span<const std::byte>> authenticated_transport::next_record() {
     if (std::exchange(is_partial_delivered_, false)) {
         partial_.clear();
+    }
+    if (arrived_.empty()) {
+        return std::nullopt;
     }
     if (partial_.empty() && arrived_.size() >= header_bytes) {
         if (const std::size_t size = checked_size(arrived_); size <= arrived_.size()) {

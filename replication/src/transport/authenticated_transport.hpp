@@ -3,7 +3,7 @@
 //
 //   authenticated_transport safe(std::move(connection), keys, {});
 //   co_await safe.write(bytes);
-//   const auto data = co_await safe.read();         // verified; throws session_closed with close_reason::altered
+//   const auto data = safe.try_read();              // verified; throws session_closed with close_reason::altered
 //
 // Each write becomes one record, or several if it is large. Use only on the loop's thread.
 #pragma once
@@ -40,7 +40,9 @@ public:
                             std::span<const std::byte> arrived);
 
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read() override;
-    [[nodiscard]] net::task<std::span<const std::byte>> read() override;
+
+    [[nodiscard]] net::task<> until_readable() override { return inner_->until_readable(); }
+
     [[nodiscard]] bool try_write(std::span<const std::byte> data) override;
 
     /// After a write that has failed or was cancelled, nothing more can be written.

@@ -4,39 +4,42 @@
 
 namespace phoenix::replication {
 
+std::optional<codec::received_frame> frame_stream::try_read() {
+    for (;;) {
+        if (decompressor_ != nullptr) {
+            if (const auto inner = decompressor_->next()) {
+                return inner;
+            }
+        }
+        if (const auto received = reader_.next(arrived_)) {
+            if (received->kind() != codec::frame_kind::packed || decompressor_ == nullptr) {
+                return received;
+            }
+            decompressor_->unpack(*received);
+            decompressed_bytes_ += received->header().raw_length;
+            continue;
+        }
+        const std::optional<std::span<const std::byte>> data = transport_->try_read();
+        if (!data || data->empty()) {
+            has_ended_ = data.has_value();
+            return std::nullopt;
+        }
+        arrived_ = *data;
+    }
+}
+
 net::task<std::optional<codec::received_frame>> frame_stream::read() {
     for (;;) {
-        if (const auto received = next()) {
+        if (const auto received = try_read(); received || has_ended_) {
             co_return received;
         }
-        if (const auto ready = transport_->try_read()) {
-            arrived_ = *ready;
-        } else {
-            arrived_ = co_await transport_->read();
-        }
-        if (arrived_.empty()) {
-            co_return std::nullopt;
-        }
+        co_await transport_->until_readable();
     }
 }
 
 void frame_stream::authenticate(const record_keys& keys) {
     transport_ =
         std::make_unique<authenticated_transport>(std::move(transport_), keys, std::exchange(arrived_, {}));
-}
-
-std::optional<codec::received_frame> frame_stream::next_decompressed() {
-    for (;;) {
-        if (const auto inner = decompressor_->next()) {
-            return inner;
-        }
-        const auto received = reader_.next(arrived_);
-        if (!received || received->kind() != codec::frame_kind::packed) {
-            return received;
-        }
-        decompressor_->unpack(*received);
-        decompressed_bytes_ += received->header().raw_length;
-    }
 }
 
 } // namespace phoenix::replication

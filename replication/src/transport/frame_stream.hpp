@@ -4,7 +4,7 @@
 //   co_await frames.write(encode(codec::ping{7}));
 //   const auto received = co_await frames.read();           // empty at the end
 //
-// next() and try_write() serve the common case, in which nothing has to wait. One coroutine may read and one may write.
+// try_read() and try_write() serve the common case, in which nothing has to wait. One coroutine may read and one may write.
 // Both reading and writing throw the errors of the transport; reading also throws those of codec::frame_reader. Use
 // only on the loop's thread.
 #pragma once
@@ -34,15 +34,15 @@ public:
     frame_stream(std::unique_ptr<transport> connection, const codec::limits& bounds)
         : transport_(std::move(connection)), bounds_(bounds), reader_(bounds) {}
 
-    /// Returns the next frame if read() has already received all of it, otherwise nothing. The frame is valid
-    /// until the next call of next() or read().
-    [[nodiscard]] std::optional<codec::received_frame> next() {
-        return decompressor_ != nullptr ? next_decompressed() : reader_.next(arrived_);
-    }
+    /// Returns the next frame if all of it has arrived. The frame is valid until the next read. After an empty result,
+    /// transport::until_readable() may be awaited, unless has_ended().
+    [[nodiscard]] std::optional<codec::received_frame> try_read();
 
-    /// Waits for the next frame. Returns nothing if the peer has closed its side of the connection. The frame
-    /// is valid until the next call of next() or read().
+    /// Waits for the next frame, and returns it like try_read(). Returns nothing if has_ended().
     [[nodiscard]] net::task<std::optional<codec::received_frame>> read();
+
+    /// True if the peer has closed its side of the connection, and all frames were read.
+    [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
 
     /// Copies a frame into the send buffer. Returns false, without any effect, if write() must be awaited.
     [[nodiscard]] bool try_write(const codec::frame& frame) { return transport_->try_write(frame.bytes()); }
@@ -50,7 +50,7 @@ public:
     /// `frame` must live until the await returns.
     [[nodiscard]] net::task<> write(const codec::frame& frame) { return transport_->write(frame.bytes()); }
 
-    /// Makes next() and read() decompress frames of kind `packed`, and return the frames inside. Before this call, they
+    /// Makes the reads decompress frames of kind `packed`, and return the frames inside. Before this call, they
     /// return such frames unchanged. `window_bytes` is the largest compression window that the peer may use.
     void accept_compressed(std::uint32_t window_bytes) {
         decompressor_ = std::make_unique<codec::frame_decompressor>(bounds_, window_bytes);
@@ -98,14 +98,13 @@ public:
     [[nodiscard]] const transport& connection() const noexcept { return *transport_; }
 
 private:
-    [[nodiscard]] std::optional<codec::received_frame> next_decompressed();
-
     std::unique_ptr<transport> transport_;
     std::unique_ptr<frame_recorder::link> recording_;
     codec::limits bounds_;
     codec::frame_reader reader_;
     /// Data that was read, but not returned yet. The transport owns it, and keeps it valid until the next read.
     std::span<const std::byte> arrived_;
+    bool has_ended_ = false;
     /// Null until accept_compressed().
     std::unique_ptr<codec::frame_decompressor> decompressor_;
     std::uint64_t decompressed_bytes_ = 0;

@@ -63,7 +63,6 @@ handshake::handshake(side which, const handshake_options& options, const moment&
     mine.nonce = at_.nonce;
     mine.features = hello_features();
     hello_ = codec::encode(mine, options_.frames);
-    peer_.local_replica = options_.self;
     check_invariants();
 }
 

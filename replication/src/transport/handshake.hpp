@@ -59,7 +59,7 @@ struct handshake_options {
     std::uint64_t window_bytes = std::uint64_t{4} * 1024 * 1024;
     codec::limits frames;
     /// The compressions that this node accepts, as in codec::welcome.
-    std::uint32_t compressions = codec::supported_compressions() | codec::short_forms_bit;
+    std::uint32_t compressions = codec::supported_compressions() | codec::compact_acks_bit;
     /// The largest compression window that this node accepts for `packed` frames (codec/detail/compressor.hpp).
     std::uint32_t compression_window_bytes = 64 * 1024;
     /// Name and version of this program. Peers show this text in their status.
@@ -86,8 +86,6 @@ struct handshake_options {
 /// The other side of a session, as it describes itself.
 struct session_peer {
     crdt::replica_id replica;
-    /// The identity by which the peer knows this node.
-    crdt::replica_id local_replica;
     std::string software;
     std::uint64_t features = 0;
     std::uint64_t window_bytes = 0;

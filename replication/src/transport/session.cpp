@@ -7,7 +7,6 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "base/pacing.hpp"
@@ -35,6 +34,9 @@ constexpr std::size_t part_bytes_a_turn = 512 * 1024;
 [[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
     return kind == codec::frame_kind::batch_part || kind == codec::frame_kind::transfer_part;
 }
+
+/// Limit on the frames that share a write. For more bytes, the copy would cost more than the record that it saves.
+constexpr std::size_t gathered_bytes_max = 4096;
 
 /// A session that leaves out pings still sends one in this many, to measure the round trip.
 constexpr std::uint64_t pings_per_measurement = 8;
@@ -64,10 +66,8 @@ session::session(net::loop& owner, session_id id, frame_stream connection, sessi
     : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
       address_(std::move(address)), options_(options),
       throttle_(allows_throttling(peer_) ? options.bulk_delay : net::nanoseconds(0)),
-      fragments_(frames_.limits()), shortens_(options.compression != link_compression::none &&
-                                              (peer_.compressions & codec::short_forms_bit) != 0),
-      shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), peer_.frames.frame_bytes_max),
-      expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
+      fragments_(frames_.limits()), compacts_acks_(options.compression != link_compression::none &&
+                                                   (peer_.compressions & codec::compact_acks_bit) != 0),
       compressor_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
                   codec::compressible_bytes(peer_.frames.frame_bytes_max)),
       choice_(options.compression, peer_.compressions & codec::supported_compressions(),
@@ -83,8 +83,8 @@ void session::send(codec::frame frame) {
         return;
     }
     frames_.record_sent(frame);
-    if (shortens_) {
-        frame = shortener_.shorten(std::move(frame));
+    if (compacts_acks_ && frame.kind() == codec::frame_kind::ack) {
+        frame = compactor_.compact_if_large(std::move(frame), peer_.frames);
     }
     const bool is_control = frame.on() == codec::lane::control;
     queue& lane = is_control ? control_ : bulk_;
@@ -186,12 +186,13 @@ net::task<> session::read(session_receiver& receiver) {
     net::turn_budget budget(loop_, part_bytes_a_turn);
     turn_share share(loop_, receiver.backlog_time_);
     for (;;) {
-        std::optional<codec::received_frame> received = frames_.next();
+        std::optional<codec::received_frame> received = frames_.try_read();
         if (!received) {
-            received = co_await frames_.read();
-        }
-        if (!received) {
-            net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
+            if (frames_.has_ended()) {
+                net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
+            }
+            co_await connection().until_readable();
+            continue;
         }
         try {
             received = reassemble(*received);
@@ -236,14 +237,16 @@ std::optional<codec::received_frame> session::reassemble(const codec::received_f
 }
 
 codec::received_frame session::expand(const codec::received_frame& frame) {
-    const bool expands = options_.compression != link_compression::none;
-    const codec::received_frame plain = expands ? expander_.expand(frame) : frame;
-    if (codec::is_compressed(plain.kind())) [[unlikely]] {
+    if (!codec::is_compressed(frame.kind())) [[likely]] {
+        return frame;
+    }
+    if (frame.kind() != codec::frame_kind::compact_ack || options_.compression == link_compression::none) {
         codec::throw_error(codec::errc::unsupported_compression,
                            "expected only the compressions that the welcome lists, found a frame of kind " +
-                               std::string(codec::to_string(plain.kind())));
+                               std::string(codec::to_string(frame.kind())));
     }
-    return plain;
+    expanded_ = codec::encode(expander_.expand(frame.payload(), frames_.limits()), frames_.limits());
+    return expanded_;
 }
 
 void session::handle(session_receiver& receiver, const codec::received_frame& frame) {
@@ -365,6 +368,33 @@ codec::frame session::next_fragment() {
     return next;
 }
 
+std::span<const std::byte> session::gather_after(const codec::frame& first) {
+    gathered_.clear();
+    // Blocks gather their frames by themselves, and no bulk frame may come between fragments.
+    const bool is_plain =
+        choice_.method() == codec::compression::none && compressor_.empty() && fragmented_rest_.empty();
+    for (std::size_t size = first.bytes().size(); is_plain; size = gathered_.size()) {
+        const bool is_bulk = control_.frames.empty();
+        queue& lane = is_bulk ? bulk_ : control_;
+        if (lane.frames.empty() ||
+            size + lane.frames.front().bytes().size() >
+                std::min(gathered_bytes_max, throttle_.frame_bytes_max()) ||
+            (is_bulk && (throttle_.wants_ping() || throttle_.ready_at(loop_.now()) > loop_.now()))) {
+            break;
+        }
+        if (gathered_.empty()) {
+            gathered_.assign(first.bytes().begin(), first.bytes().end());
+        }
+        const codec::frame next = lane.pop();
+        gathered_.insert(gathered_.end(), next.bytes().begin(), next.bytes().end());
+        raw_bytes_ += next.header().raw_length;
+        if (is_bulk) {
+            throttle_.sent(next.bytes().size());
+        }
+    }
+    return gathered_.empty() ? first.bytes() : gathered_;
+}
+
 codec::frame session::compress_block(codec::lane lane) {
     compressor_.set_block_bytes(std::min(codec::compressible_bytes(peer_.frames.frame_bytes_max),
                                          throttle_.frame_bytes_max() / 8 * 8));
@@ -414,10 +444,11 @@ net::task<> session::write() {
             if (is_bulk) {
                 throttle_.sent(next.bytes().size());
             }
-            if (!frames_.try_write(next)) {
+            if (const std::span<const std::byte> written = gather_after(next);
+                !connection().try_write(written)) {
                 const net::monotonic_time begun = loop_.now();
                 is_blocked_ = true;
-                co_await frames_.write(next);
+                co_await connection().write(written);
                 is_blocked_ = false;
                 write_time_ += loop_.now() - begun;
             }

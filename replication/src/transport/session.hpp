@@ -10,12 +10,14 @@
 // for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its limit:
 // session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
 //
-// Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they
-// are queued (codec/detail/frame_shortener.hpp), and packed when they are written (compression_choice.hpp). Pings, pongs and
-// the reason for closing are never compressed.
+// Small frames that are ready in the same turn share one write, and so one record and one MAC.
+//
+// Neither the sender nor the receiver of a frame sees its compression. Acks are made compact when they are queued
+// (codec/detail/compact_ack.hpp). Frames are packed when they are written, if that pays (compression_choice.hpp). Pings,
+// pongs and the reason for closing are never compressed.
 #pragma once
 
-#include <phoenix/codec/detail/frame_shortener.hpp>
+#include <phoenix/codec/detail/compact_ack.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
@@ -36,6 +38,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -91,9 +94,6 @@ public:
 
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
-
-    /// Shares the work of shortening batches with other sessions. `cache` must outlive all calls of send().
-    void use_cache(codec::short_batch_cache& cache) noexcept { shortener_.use_cache(cache); }
 
     /// Lets this many bytes wait in each lane, in addition to the limits of session_options.
     void set_windows(std::uint64_t control, std::uint64_t bulk) noexcept {
@@ -181,6 +181,8 @@ private:
     /// Precondition: has_bulk(), and not has_control().
     [[nodiscard]] codec::frame next_bulk();
     [[nodiscard]] codec::frame next_fragment();
+    /// Returns the bytes of `first`, and of the small frames that may follow it now. Valid until the next call.
+    [[nodiscard]] std::span<const std::byte> gather_after(const codec::frame& first);
     [[nodiscard]] codec::frame compress_block(codec::lane lane);
     /// Returns the frame that a fragment completes, if any. Returns other frames unchanged.
     [[nodiscard]] std::optional<codec::received_frame> reassemble(const codec::received_frame& frame);
@@ -219,9 +221,14 @@ private:
     std::span<const std::byte> fragmented_rest_;
     codec::frame_reader fragments_;
 
-    bool shortens_;
-    codec::frame_shortener shortener_;
-    codec::frame_expander expander_;
+    /// The frames of the present write, if there are several.
+    std::vector<std::byte> gathered_;
+
+    bool compacts_acks_;
+    codec::ack_compactor compactor_;
+    codec::ack_expander expander_;
+    /// The last ack that has arrived in its compact form.
+    codec::frame expanded_;
     frame_compressor compressor_;
     compression_choice choice_;
     compression_figures compression_;

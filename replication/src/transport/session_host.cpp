@@ -61,7 +61,6 @@ std::optional<handshake_refused> session_host::start(frame_stream frames, const 
     owned_session talk(*this,
                        std::make_unique<session>(state_.loop, session_id{++sessions_made_}, std::move(frames),
                                                  peer, side, address, state_.options));
-    talk->use_cache(short_batches_);
     std::optional<handshake_refused> refusal = admit(*talk);
     if (refusal) {
         talk->end(*refusal);

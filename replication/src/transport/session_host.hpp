@@ -69,7 +69,6 @@ private:
     std::size_t next_ended_ = 0;
     net::scope* children_ = nullptr;
     std::uint64_t sessions_made_ = 0;
-    codec::short_batch_cache short_batches_;
 };
 
 } // namespace phoenix::replication

@@ -43,6 +43,9 @@ public:
     explicit socket_transport(net::stream connected) noexcept : stream_(std::move(connected)) {}
 
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read() override {
+        if (awaited_) {
+            return counted(*std::exchange(awaited_, std::nullopt));
+        }
         auto reading = stream_.read_some();
         if (!reading.await_ready()) {
             return std::nullopt;
@@ -50,9 +53,9 @@ public:
         return counted(reading.await_resume());
     }
 
-    [[nodiscard]] net::task<std::span<const std::byte>> read() override {
+    [[nodiscard]] net::task<> until_readable() override {
         const std::span<const std::byte> data = co_await stream_.read_some();
-        co_return counted(data);
+        awaited_ = data;
     }
 
     [[nodiscard]] bool try_write(std::span<const std::byte> data) override {
@@ -70,7 +73,10 @@ public:
 
     [[nodiscard]] net::task<> flush() override { co_await stream_.flush(); }
 
-    void reset() noexcept override { stream_.reset(); }
+    void reset() noexcept override {
+        awaited_.reset();
+        stream_.reset();
+    }
 
     [[nodiscard]] bool is_open() const noexcept override { return stream_.is_open(); }
 
@@ -108,6 +114,8 @@ private:
     }
 
     net::stream stream_;
+    /// The data that has ended until_readable(), until try_read() takes it.
+    std::optional<std::span<const std::byte>> awaited_;
     /// The first bytes from the peer; zero until they arrive.
     std::array<std::byte, opening_bytes> opening_{};
     std::uint64_t received_bytes_ = 0;

@@ -75,15 +75,14 @@ void tls_transport::verify_peer() {
 }
 
 std::optional<std::span<const std::byte>> tls_transport::try_read() {
-    const auto data = stream_.try_read_some();
+    const auto data = awaited_ ? std::exchange(awaited_, std::nullopt) : stream_.try_read_some();
     received_bytes_ += data ? data->size() : 0;
     return data;
 }
 
-net::task<std::span<const std::byte>> tls_transport::read() {
+net::task<> tls_transport::until_readable() {
     const std::span<const std::byte> data = co_await stream_.read_some();
-    received_bytes_ += data.size();
-    co_return data;
+    awaited_ = data;
 }
 
 bool tls_transport::try_write(std::span<const std::byte> data) {

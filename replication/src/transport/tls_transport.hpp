@@ -48,13 +48,16 @@ public:
     [[nodiscard]] bool is_outdated() const noexcept { return generation_ < own_.certificate_generation(); }
 
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read() override;
-    [[nodiscard]] net::task<std::span<const std::byte>> read() override;
+    [[nodiscard]] net::task<> until_readable() override;
     [[nodiscard]] bool try_write(std::span<const std::byte> data) override;
     [[nodiscard]] net::task<> write(std::span<const std::byte> data) override;
 
     [[nodiscard]] net::task<> flush() override { return stream_.flush(); }
 
-    void reset() noexcept override { stream_.reset(); }
+    void reset() noexcept override {
+        awaited_.reset();
+        stream_.reset();
+    }
 
     [[nodiscard]] bool is_open() const noexcept override { return stream_.is_open(); }
 
@@ -75,6 +78,8 @@ public:
 
 private:
     net::tls_stream stream_;
+    /// The data that has ended until_readable(), until try_read() takes it.
+    std::optional<std::span<const std::byte>> awaited_;
     net::loop& loop_;
     const link_credentials& own_;
     const std::string address_;

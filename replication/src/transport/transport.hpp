@@ -67,12 +67,13 @@ public:
     /// Closes the connection. Written data is still sent, for a limited time.
     virtual ~transport() = default;
 
-    /// Returns data that has arrived, valid until the next call of try_read() or read(). The data is empty if the peer
-    /// will send no more. Returns nullopt if read() must be awaited. Throws std::system_error if the connection failed.
+    /// Returns data that has arrived, valid until the next call of a function that reads or waits for data. The data is empty
+    /// if the peer will send no more. Returns nullopt if there is none yet. Throws std::system_error if the connection failed.
     [[nodiscard]] virtual std::optional<std::span<const std::byte>> try_read() = 0;
 
-    /// Waits for data, and returns it like try_read().
-    [[nodiscard]] virtual net::task<std::span<const std::byte>> read() = 0;
+    /// Waits until try_read() is worth calling again, and throws like it. Precondition: the last call has returned nullopt.
+    /// A layer can pass on the task of the layer below it, so that a wait takes only one coroutine.
+    [[nodiscard]] virtual net::task<> until_readable() = 0;
 
     /// Copies `data` into the send buffer. Returns false, without any effect, if write() must be awaited.
     [[nodiscard]] virtual bool try_write(std::span<const std::byte> data) = 0;

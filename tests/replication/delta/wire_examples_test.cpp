@@ -1,7 +1,7 @@
 // Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if
 // `PHOENIX_REWRITE` is set.
+#include <phoenix/codec/detail/compact_ack.hpp>
 #include <phoenix/codec/detail/frame_compression.hpp>
-#include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/crdt/operation_log.hpp>
@@ -115,7 +115,7 @@ constexpr std::string_view block_mark = "```hex ";
     options.cluster = "tea";
     options.secret = "sixteen bytes or more";
     options.types = {{"set", types.at<text_set>().fingerprint()}};
-    options.compressions = 0b11110 | codec::short_forms_bit;
+    options.compressions = 0b11110 | codec::compact_acks_bit;
     options.security.frames = frame_authentication::off;
     return options;
 }
@@ -185,30 +185,8 @@ void acknowledge_a_batch(examples& made) {
     const auto with = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
     made["packed-batch"] = copy_of(codec::pack(*with, codec::compression::zlib, batches[0].bytes()).bytes());
     made["ack"] = copy_of(acks.back().bytes());
-}
-
-void send_short_forms(examples& made) {
-    lab bench(2);
-    bench.connect(0, 1);
-    bench.settle();
-    for (const char* const key : {"x", "y"}) {
-        add(bench, 0, key, "tea");
-        bench.pass(ack_options().interval);
-    }
-    const codec::identity first = to_wire(bench.replica(0));
-    const codec::identity second = to_wire(bench.replica(1));
-    codec::frame_shortener batches(first, second, codec::limits().frame_bytes_max);
-    for (const codec::frame& each : bench.sent(0, 1, frame_kind::batch)) {
-        made["short-batch"] = copy_of(batches.shorten(each).bytes());
-        const codec::frame envelope = codec::encode_envelope({1, 2, 3, 4}, {&each, 1});
-        made["short-envelope"] = copy_of(batches.shorten(envelope).bytes());
-    }
-    codec::frame_shortener acks(second, first, codec::limits().frame_bytes_max);
-    for (const codec::frame& each : bench.sent(1, 0, frame_kind::ack)) {
-        const codec::frame sent = acks.shorten(each);
-        made.try_emplace("compact-report", copy_of(sent.bytes()));
-        made["short-report"] = copy_of(sent.bytes());
-    }
+    made["compact-ack"] = copy_of(
+        codec::ack_compactor().compact(codec::decode<codec::ack>(acks.back().payload(), {}), {}).bytes());
 }
 
 /// The repairs of one lab node. It is linked to the other node.
@@ -353,7 +331,6 @@ BOOST_AUTO_TEST_CASE(the_documented_examples_match_the_bytes_that_nodes_send) {
     examples made;
     shake_hands(made);
     acknowledge_a_batch(made);
-    send_short_forms(made);
     repair_an_object(made);
     remove_elements(made);
     transfer_states(made);

@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(the_automatic_compression_shortens_the_start_of_a_node_on_a
     BOOST_TEST((again.time == automatic.time));
 }
 
-BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_similar_values) {
+BOOST_AUTO_TEST_CASE(on_a_fast_network_the_size_of_a_batch_does_not_reveal_similar_values) {
     // Returns the bytes that a node sends for `guess`, directly after it has sent a secret.
     const auto bytes_for = [](link_compression compression, const std::string& guess) {
         testing::test_cluster lab;
@@ -124,7 +124,9 @@ BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_sim
     const std::string right(32, 's');
     const std::string wrong(32, 'w');
     BOOST_TEST(bytes_for(link_compression::none, right) == bytes_for(link_compression::none, wrong));
-    BOOST_TEST(bytes_for(link_compression::automatic, right) < bytes_for(link_compression::automatic, wrong));
+    BOOST_TEST(bytes_for(link_compression::automatic, right) ==
+               bytes_for(link_compression::automatic, wrong));
+    BOOST_TEST(bytes_for(link_compression::zlib, right) < bytes_for(link_compression::zlib, wrong));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

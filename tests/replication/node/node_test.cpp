@@ -436,7 +436,7 @@ BOOST_AUTO_TEST_CASE(a_short_election_timeout_needs_no_tuning) {
     BOOST_TEST((service_options_of(options).group.heartbeat_interval() == 5ms));
 }
 
-BOOST_AUTO_TEST_CASE(the_trace_log_shows_the_numbers_of_ordinary_and_of_short_batches) {
+BOOST_AUTO_TEST_CASE(the_trace_log_shows_the_numbers_of_batches) {
     node_log log;
     net::loop_options options;
     options.log.level = net::log_level::trace;

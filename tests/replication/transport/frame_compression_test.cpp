@@ -107,13 +107,14 @@ net::task<> keep_control_order(net::loop& here) {
     co_await one.stop();
 }
 
-net::task<> negotiate_short_forms(net::loop& here) {
+net::task<> negotiate_compact_acks(net::loop& here) {
     for (const link_compression own : {link_compression::automatic, link_compression::none}) {
-        for (const std::uint32_t peers : {codec::short_forms_bit, codec::supported_compressions()}) {
+        for (const std::uint32_t peers : {codec::compact_acks_bit, codec::supported_compressions()}) {
             lone_session one(here, packing_with(own), 1 << 20, peers);
-            one->send(codec::encode(codec::ack{}));
+            one->send(codec::encode(
+                codec::ack{.peers = {{.about = {1, 1}}, {.about = {2, 1}}, {.about = {3, 1}}}}));
             const codec::frame sent = co_await one.next_sent();
-            const bool is_agreed = own != link_compression::none && peers == codec::short_forms_bit;
+            const bool is_agreed = own != link_compression::none && peers == codec::compact_acks_bit;
             BOOST_TEST(codec::to_string(sent.kind()) == (is_agreed ? "compact_ack" : "ack"));
             co_await one.stop();
         }
@@ -139,11 +140,11 @@ net::task<> refuse_compressed(net::loop& here) {
     const codec::frame first = packer.pack(codec::compression::zlib);
     packer.add(control("a text that repeats"));
     const codec::frame second = packer.pack(codec::compression::zlib);
-    const codec::frame shortened = frame_of(codec::frame_kind::short_batch, "1234");
+    const codec::frame compact = frame_of(codec::frame_kind::compact_ack, "3");
     co_await expect_bye(here, link_compression::automatic, second, "compressed with zlib");
-    co_await expect_bye(here, link_compression::automatic, shortened, "an earlier `batch`");
+    co_await expect_bye(here, link_compression::automatic, compact, "compact_ack.phase");
     co_await expect_bye(here, link_compression::none, first, "found a frame of kind packed");
-    co_await expect_bye(here, link_compression::none, shortened, "found a frame of kind short_batch");
+    co_await expect_bye(here, link_compression::none, compact, "found a frame of kind compact_ack");
 }
 
 net::task<> say_goodbye(net::loop& here) {
@@ -207,8 +208,8 @@ BOOST_AUTO_TEST_CASE(a_control_frame_does_not_overtake_the_rest_of_another) {
     run_simulated(&keep_control_order);
 }
 
-BOOST_AUTO_TEST_CASE(short_forms_are_used_only_if_both_sides_allow_them) {
-    run_simulated(&negotiate_short_forms);
+BOOST_AUTO_TEST_CASE(compact_acks_are_used_only_if_both_sides_allow_them) {
+    run_simulated(&negotiate_compact_acks);
 }
 
 BOOST_AUTO_TEST_CASE(a_frame_that_cannot_be_decompressed_gets_a_bye_with_the_reason) {

@@ -2,7 +2,7 @@
 //
 //   auto [near, far] = memory_transport::connect(64 * 1024);
 //   co_await near->write(bytes);
-//   const auto data = co_await far->read();
+//   const auto data = far->try_read();
 #pragma once
 
 #include <phoenix/net/error.hpp>
@@ -71,14 +71,7 @@ public:
         return lent_;
     }
 
-    [[nodiscard]] net::task<std::span<const std::byte>> read() override {
-        for (;;) {
-            if (const auto data = try_read()) {
-                co_return *data;
-            }
-            co_await in_->changed.wait();
-        }
-    }
+    [[nodiscard]] net::task<> until_readable() override { co_await in_->changed.wait(); }
 
     [[nodiscard]] bool try_write(std::span<const std::byte> data) override {
         const bool fits = out_->data.empty() || out_->data.size() + data.size() <= out_->capacity;

@@ -24,8 +24,11 @@
 #include <chrono>
 #include <list>
 #include <optional>
+#include <random>
 #include <string>
 #include <vector>
+
+#include <openssl/evp.h>
 
 namespace phoenix::replication::testing {
 
@@ -328,6 +331,34 @@ net::task<> crowd_first_node(net::loop& here, std::size_t* admitted, std::string
     co_await guests.emplace_back(here, options).connect(first_node());
 }
 
+net::task<std::span<const std::byte>> read_from(transport& source) {
+    for (;;) {
+        if (const auto data = source.try_read()) {
+            co_return *data;
+        }
+        co_await source.until_readable();
+    }
+}
+
+/// The tag that OpenSSL's usual interface computes.
+[[nodiscard]] gmac::tag tag_by_evp(const digest256& key, std::uint64_t number, const byte_string& message) {
+    const std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> cipher(EVP_CIPHER_CTX_new(),
+                                                                            EVP_CIPHER_CTX_free);
+    std::array<unsigned char, 12> nonce{};
+    for (std::size_t at = 0; at < sizeof number; ++at) {
+        nonce[at] = static_cast<unsigned char>(number >> (8 * at));
+    }
+    gmac::tag made{};
+    int size = 0;
+    EVP_EncryptInit_ex(cipher.get(), EVP_aes_256_gcm(), nullptr,
+                       reinterpret_cast<const unsigned char*>(key.data()), nonce.data());
+    EVP_EncryptUpdate(cipher.get(), nullptr, &size, reinterpret_cast<const unsigned char*>(message.data()),
+                      static_cast<int>(message.size()));
+    EVP_EncryptFinal_ex(cipher.get(), reinterpret_cast<unsigned char*>(made.data()), &size);
+    EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_AEAD_GET_TAG, sizeof made, made.data());
+    return made;
+}
+
 net::task<> cancel_large_tls_write(net::loop& here) {
     const test_authority root("root", lab_start);
     const link_credentials own(root.credentials_for(order_for(1)), certified_name("lab", 1));
@@ -342,18 +373,18 @@ net::task<> cancel_large_tls_write(net::loop& here) {
     const byte_string data(3'000'000, std::byte{1});
     net::scope writing(here);
     writing.spawn(sender->write(data));
-    std::span<const std::byte> part = co_await receiver.read();
+    std::span<const std::byte> part = co_await read_from(receiver);
     writing.cancel();
     co_await writing.drain();
     const std::uint64_t sent = sender->sent_bytes();
     BOOST_TEST_REQUIRE(sent < data.size());
     while (receiver.received_bytes() < sent) {
-        part = co_await receiver.read();
+        part = co_await read_from(receiver);
     }
     // The peer would take the bye for a further part of the unfinished frame.
     BOOST_TEST(!sender->try_write(session_closed(close_reason::leaving, "").bye().bytes()));
     sender.reset();
-    part = co_await receiver.read();
+    part = co_await read_from(receiver);
     BOOST_TEST(part.empty());
 }
 
@@ -371,6 +402,41 @@ net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
 }
 
 } // namespace
+
+BOOST_AUTO_TEST_CASE(tags_are_those_of_aes_gcm) {
+    std::mt19937_64 random(1);
+    const auto any_byte = [&] {
+        return static_cast<std::byte>(random());
+    };
+    digest256 key{};
+    std::ranges::generate(key, any_byte);
+    gmac signer(key);
+    for (std::size_t size = 1; size < authenticated_transport::data_bytes_max; size += 1 + size / 64) {
+        byte_string message(size);
+        std::ranges::generate(message, any_byte);
+        const std::uint64_t number = random() >> size % 64;
+        BOOST_TEST_REQUIRE((signer.sign(number, message) == tag_by_evp(key, number, message)),
+                           size << " bytes");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_small_frames_of_one_turn_share_a_record) {
+    test_cluster lab;
+    test_node& one = lab.add(test_cluster::options(1));
+    lab.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    lab.world.run_for(2500ms);
+    const auto overhead = [&] {
+        const node_status now = one->status();
+        return now.links.at(0).sent_bytes - now.delta.bytes_sent;
+    };
+    const std::uint64_t before = overhead();
+    for (int batch = 0; batch < 5; ++batch) {
+        one->open<counter>("hits").update([](auto count) { count.increment(); });
+        static_cast<void>(one->mark());
+    }
+    lab.world.run_for(10us);
+    BOOST_TEST(overhead() - before == authenticated_transport::overhead_bytes);
+}
 
 BOOST_AUTO_TEST_CASE(records_deliver_their_data_however_they_are_split) {
     const auto records = records_of(near_keys, {"green", " ", "tea"});

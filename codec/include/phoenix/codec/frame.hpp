@@ -18,6 +18,7 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -73,12 +74,18 @@ struct frame_header {
     std::uint32_t raw_length = 0;
 
     /// Reads `size` bytes, which need not be aligned. Does not check the fields.
-    [[nodiscard]] static frame_header read(const std::byte* from) noexcept;
+    [[nodiscard]] static frame_header read(const std::byte* from) noexcept {
+        frame_header found;
+        std::memcpy(static_cast<void*>(&found), from, size);
+        return found;
+    }
 
-    /// Writes `size` bytes to `to`, which need not be aligned. Like read(), this function accesses two 8-byte words.
-    /// If each field were stored separately, a read() soon afterwards would have to wait for the stores.
+    /// Writes `size` bytes to `to`, which need not be aligned. It stores two 8-byte words: if each
+    /// field were stored separately, a read() soon afterwards would have to wait for the stores.
     void write(std::byte* to) const noexcept;
 };
+
+static_assert(sizeof(frame_header) == frame_header::size, "the members have the layout of the wire");
 
 [[nodiscard]] constexpr std::size_t frame_bytes(std::size_t payload_bytes) noexcept {
     return frame_header::size + ((payload_bytes + 7) & ~std::size_t{7});
@@ -150,13 +157,6 @@ public:
     received_frame(const frame& whole) noexcept // NOLINT(google-explicit-constructor)
         : received_frame(whole.bytes().data(), whole.header()) {}
 
-    /// Returns a view whose share() copies no bytes. Valid until `owner` itself is changed or destroyed.
-    [[nodiscard]] static received_frame sharing(const frame& owner) noexcept {
-        received_frame view(owner);
-        view.owner_ = &owner;
-        return view;
-    }
-
     [[nodiscard]] frame_kind kind() const noexcept { return header_.kind; }
 
     [[nodiscard]] lane on() const noexcept { return header_.lane; }
@@ -173,7 +173,8 @@ public:
         return {data_, frame_bytes(header_.length)};
     }
 
-    [[nodiscard]] frame share() const { return owner_ != nullptr ? *owner_ : frame::copy_of(bytes()); }
+    /// Returns a copy that owns its bytes.
+    [[nodiscard]] frame share() const { return frame::copy_of(bytes()); }
 
 private:
     friend class frame_reader;
@@ -183,7 +184,6 @@ private:
 
     const std::byte* data_;
     frame_header header_;
-    const frame* owner_ = nullptr;
 };
 
 } // namespace phoenix::codec

@@ -429,7 +429,7 @@ enum class link_protection : std::uint8_t { none, authenticated, tls };
 /// Returns the enumerator's name.
 [[nodiscard]] std::string_view to_string(link_protection protection) noexcept;
 
-/// Statistics of the frames that a session has packed. A short form counts with its own size in `raw_bytes`.
+/// Statistics of the frames that a session has packed. A compact ack counts with its own size in `raw_bytes`.
 struct compression_figures {
     /// The current method; at first `none`.
     codec::compression method{};

@@ -75,7 +75,8 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
-        std::vector<codec::frame> frames{frame.share()};
+        std::vector<codec::frame> frames;
+        frames.push_back(frame.share());
         if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
             log(now, batch.head(), batch.entries().size(), std::move(frames));
         }
@@ -96,9 +97,12 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
                                 joined + 1, head.first));
     }
     context_.acks.receive_batch(now, from_, origin, head.last);
-    batch_vector has;
-    has.advance(origin, head.last);
-    sender_.apply_peer_vector(now, has);
+    // A peer is never sent its own batches.
+    if (origin != from_.peer) {
+        batch_vector has;
+        has.advance(origin, head.last);
+        sender_.apply_peer_vector(now, has);
+    }
     if (head.last <= joined) {
         ++context_.counters.batches_redundant;
     }

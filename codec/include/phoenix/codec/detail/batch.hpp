@@ -48,7 +48,14 @@ struct entry {
     std::span<const std::byte> delta = {};
 };
 
-class entries_view;
+struct entry_columns {
+    std::span<const std::uint64_t> types;
+    std::span<const std::uint32_t> type_ends;
+    std::span<const std::uint32_t> key_ends;
+    std::span<const std::byte> keys;
+    std::span<const std::uint32_t> delta_ends;
+    std::span<const std::byte> deltas;
+};
 
 /// A builder of frames with entries. It reuses its memory for the next frame.
 class entries_writer {
@@ -65,17 +72,14 @@ public:
     /// Copies `key` and `delta`. Precondition: the entry fits, and sorts after the previous one.
     void add(std::uint64_t type, std::span<const std::byte> key, std::span<const std::byte> delta);
 
-    [[nodiscard]] std::size_t size() const noexcept { return key_ends_.size(); }
+    [[nodiscard]] std::size_t size() const noexcept { return keys_.ends.size(); }
 
-    [[nodiscard]] bool empty() const noexcept { return key_ends_.empty(); }
+    [[nodiscard]] bool empty() const noexcept { return keys_.ends.empty(); }
 
     /// Returns an upper bound of the payload's size.
     [[nodiscard]] std::size_t bytes() const noexcept;
 
     [[nodiscard]] const limits& bounds() const noexcept { return bounds_; }
-
-    /// The entries added so far. Valid until the writer changes.
-    [[nodiscard]] entries_view entries() const noexcept;
 
     void clear() noexcept;
 
@@ -86,31 +90,25 @@ public:
     [[nodiscard]] frame finish(std::uint64_t transfer, std::uint64_t sequence);
 
 private:
+    /// A column of byte strings. Unlike std::vector::insert(), append() takes little more time than its copy.
+    struct string_column {
+        void append(std::span<const std::byte> added);
+        void clear() noexcept;
+
+        std::vector<std::uint32_t> ends;
+        /// Only the first `size` bytes are in use.
+        std::vector<std::byte> room;
+        std::size_t size = 0;
+    };
+
+    [[nodiscard]] entry_columns columns() const noexcept;
+
     limits bounds_;
     std::vector<std::uint64_t> types_;
     std::vector<std::uint32_t> type_ends_;
-    std::vector<std::uint32_t> key_ends_;
-    std::vector<std::byte> keys_;
-    std::vector<std::uint32_t> delta_ends_;
-    std::vector<std::byte> deltas_;
+    string_column keys_;
+    string_column deltas_;
 };
-
-struct entry_columns {
-    std::span<const std::uint64_t> types;
-    std::span<const std::uint32_t> type_ends;
-    std::span<const std::uint32_t> key_ends;
-    std::span<const std::byte> keys;
-    std::span<const std::uint32_t> delta_ends;
-    std::span<const std::byte> deltas;
-};
-
-namespace detail {
-
-/// Returns a `batch` frame with these columns, which are not checked. Throws errc::malformed_message for an invalid
-/// head, and errc::limit_exceeded if the frame is too large.
-[[nodiscard]] frame encode_batch(const batch_head& head, const entry_columns& columns, const limits& bounds);
-
-} // namespace detail
 
 /// A forward range of entries; a view into the payload.
 class entries_view {
@@ -177,7 +175,6 @@ public:
 
 private:
     friend class batch_view;
-    friend class entries_writer;
     friend class transfer_objects_view;
 
     explicit entries_view(const entry_columns& columns) noexcept : columns_(columns) {}
@@ -201,9 +198,6 @@ public:
     /// Verifies a payload, which must be aligned to 8 bytes and outlive the view. Throws std::system_error
     /// (errc::malformed_message or errc::limit_exceeded), whose message names the invalid field.
     [[nodiscard]] static batch_view read(std::span<const std::byte> payload, const limits& bounds);
-
-    /// Like read(), but in constant time. Precondition: this process has encoded or verified the payload.
-    [[nodiscard]] static batch_view read_trusted(std::span<const std::byte> payload);
 
     [[nodiscard]] const batch_head& head() const noexcept { return head_; }
 

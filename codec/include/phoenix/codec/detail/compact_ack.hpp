@@ -7,8 +7,8 @@
 //   const ack restored = expander.expand(received.payload(), bounds);
 //
 // In a partial mesh, every node's version vector travels over every link, so acks outweigh small batches. An entry
-// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. Unlike a `short_ack`
-// (short_frames.hpp), this form can express every ack. docs/reference/wire.md specifies the format. Not thread-safe.
+// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. docs/reference/wire.md
+// specifies the format. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -45,6 +45,10 @@ public:
     /// in order. Throws errc::limit_exceeded if the frame is too large; the connection must then be closed.
     [[nodiscard]] frame compact(const ack& message, const limits& bounds);
 
+    /// Returns the frame to send for an `ack` that this process has encoded: its compact form if that is worth the work,
+    /// otherwise the ack itself.
+    [[nodiscard]] frame compact_if_large(frame original, const limits& bounds);
+
 private:
     void write_row(const peer_ack& row);
     /// Returns the identity's slot; null if it has none.
@@ -56,7 +60,8 @@ private:
     std::vector<std::uint16_t> sorted_;
     /// The position in `sorted_` after the last identity. Vectors are ascending, so the next one is often there.
     std::size_t next_ = 0;
-    /// Kept between calls, so that its memory is reused.
+    /// Kept between calls, so that their memory is reused.
+    ack decoded_;
     std::vector<std::byte> payload_;
 };
 

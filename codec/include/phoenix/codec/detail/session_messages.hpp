@@ -51,7 +51,7 @@ inline constexpr std::uint64_t no_presence = 67108864;
 
 } // namespace feature
 
-/// The bit of welcome::compressions that stands for the short forms (frame_shortener.hpp).
-inline constexpr std::uint32_t short_forms_bit = 1U << 16U;
+/// The bit of welcome::compressions that stands for frames of kind `compact_ack` (compact_ack.hpp).
+inline constexpr std::uint32_t compact_acks_bit = 1U << 16U;
 
 } // namespace phoenix::codec
