@@ -68,10 +68,14 @@ void count_aloud(const speaker& who, int count) {
     return detail::node_access::objects(*who.host).read<causal_log>("log");
 }
 
+/// The origin of the operations of slip_in().
+constexpr crdt::replica_id stranger{9, 9};
+
 /// Gives a node an operation without its batch, as a transfer does whose source then dies.
-void slip_in(const speaker& who, const std::string& word) {
+void slip_in(const speaker& who, const std::string& word, std::uint64_t number = 1,
+             const crdt::version_vector& dependencies = {}) {
     object_store& objects = detail::node_access::objects(*who.host);
-    const std::vector<std::byte> delta = crdt::encode(causal_log({{9, 9}, 1}, {{}, word}));
+    const std::vector<std::byte> delta = crdt::encode(causal_log({stranger, number}, {dependencies, word}));
     objects.join(objects.types().at<causal_log>().id(), "log", delta);
 }
 
@@ -531,6 +535,31 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_is_not_stable
     cat.can_save = true;
     await([&] { return cat.is_all_stable(); });
     BOOST_TEST(ann.heard == "[rare] ");
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_reloads_a_faulty_version_of_a_delivered_operation_sends_its_state) {
+    enum class fault : std::uint8_t { false_dependency, cycle, gap };
+    for (const fault kind : {fault::false_dependency, fault::cycle, fault::gap}) {
+        BOOST_TEST_INFO_SCOPE("fault " << static_cast<int>(kind));
+        trio here;
+        slip_in(here.cat, "one", 1);
+        slip_in(here.cat, "two", 2);
+        here.await([&] { return here.cat.heard == "one two "; });
+
+        // Afterwards all logs are equal, so no repair can help.
+        detail::node_access::objects(*here.cat.host).drop_all();
+        crdt::version_vector wrong;
+        wrong.advance(kind == fault::cycle ? stranger : crdt::replica_id{8, 8}, 2);
+        for (const speaker& each : here.speakers) {
+            if (kind != fault::gap) {
+                slip_in(each, "one", 1, wrong);
+            }
+            slip_in(each, "two", 2);
+        }
+        here.cat.say("next");
+        here.world.run_for(1s);
+        BOOST_TEST(here.ann.heard == "[one] [two] next ");
+    }
 }
 
 BOOST_AUTO_TEST_CASE(operations_do_not_grow_with_restarts_and_keep_their_whole_past) {

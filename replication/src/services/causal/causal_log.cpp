@@ -3,6 +3,7 @@
 #include <phoenix/crdt/detail/compact_dot.hpp>
 
 #include <algorithm>
+#include <limits>
 
 namespace phoenix::replication::causal::detail {
 
@@ -61,6 +62,16 @@ checkpoint checkpoint::read(crdt::byte_reader& in) {
     return made;
 }
 
+causal_log::causal_log(const crdt::dot& id, const log_entry& entry) {
+    add(id, entry);
+    extend_deliverable();
+}
+
+causal_log::causal_log(const checkpoint& saved) {
+    add(saved);
+    extend_deliverable();
+}
+
 std::size_t causal_log::checkpoint_bytes() const noexcept {
     std::size_t bytes = 0;
     for (const checkpoint& each : checkpoints_) {
@@ -69,11 +80,17 @@ std::size_t causal_log::checkpoint_bytes() const noexcept {
     return bytes;
 }
 
-bool causal_log::reaches(const crdt::version_vector& operations) const {
-    return std::ranges::all_of(operations, [this](const crdt::version_vector::entry& each) {
-        const crdt::dot last{each.replica, each.counter};
-        return contains(covered_, last) || entries_.contains(last);
-    });
+const std::pair<const crdt::dot, log_entry>*
+causal_log::find_ready(const crdt::version_vector& delivered) const {
+    for (auto first = entries_.begin(); first != entries_.end();) {
+        const crdt::replica_id origin = first->first.replica;
+        const auto next = entries_.find({origin, delivered.at(origin) + 1});
+        if (next != entries_.end() && next->second.dependencies.leq(delivered)) {
+            return &*next;
+        }
+        first = entries_.upper_bound({origin, std::numeric_limits<std::uint64_t>::max()});
+    }
+    return nullptr;
 }
 
 bool causal_log::includes(const crdt::dot& id, const log_entry& entry) const {
@@ -116,6 +133,13 @@ void causal_log::add(const checkpoint& saved) {
     });
 }
 
+void causal_log::extend_deliverable() {
+    deliverable_.merge(covered_);
+    while (const auto* const ready = find_ready(deliverable_)) {
+        deliverable_.advance(ready->first.replica, ready->first.counter);
+    }
+}
+
 void causal_log::join(const causal_log& theirs) {
     for (const checkpoint& each : theirs.checkpoints_) {
         add(each);
@@ -123,6 +147,7 @@ void causal_log::join(const causal_log& theirs) {
     for (const auto& [id, entry] : theirs.entries_) {
         add(id, entry);
     }
+    extend_deliverable();
 }
 
 bool causal_log::leq(const causal_log& theirs) const {
@@ -149,6 +174,7 @@ causal_log causal_log::read(crdt::byte_reader& in) {
     if (made.checkpoints_ != checkpoints || made.entries_.size() != entries.size()) {
         in.fail("sorted checkpoints that cover neither each other nor an operation");
     }
+    made.extend_deliverable();
     return made;
 }
 

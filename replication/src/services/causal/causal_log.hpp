@@ -14,6 +14,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::causal::detail {
@@ -65,9 +66,8 @@ public:
     causal_log() = default;
 
     /// These two make deltas.
-    causal_log(const crdt::dot& id, const log_entry& entry) { add(id, entry); }
-
-    explicit causal_log(const checkpoint& saved) { add(saved); }
+    causal_log(const crdt::dot& id, const log_entry& entry);
+    explicit causal_log(const checkpoint& saved);
 
     [[nodiscard]] const std::map<crdt::dot, log_entry>& entries() const noexcept { return entries_; }
 
@@ -82,8 +82,16 @@ public:
 
     [[nodiscard]] std::size_t checkpoint_bytes() const noexcept;
 
-    /// True if the log has or covers the last operation of each origin in the vector.
-    [[nodiscard]] bool reaches(const crdt::version_vector& operations) const;
+    /// Returns an element of entries() that is not in `delivered`, but whose past is; null if there is none. Examines
+    /// one operation of each origin.
+    [[nodiscard]] const std::pair<const crdt::dot, log_entry>*
+    find_ready(const crdt::version_vector& delivered) const;
+
+    /// True if a new process would get all of these operations from this log. Having their entries is not enough: a
+    /// faulty member can leave a gap before an operation, or give it a dependency that is never met.
+    [[nodiscard]] bool reaches(const crdt::version_vector& operations) const {
+        return operations.leq(deliverable_);
+    }
 
     void join(const causal_log& theirs);
     [[nodiscard]] bool leq(const causal_log& theirs) const;
@@ -102,6 +110,8 @@ public:
 private:
     void add(const crdt::dot& id, const log_entry& entry);
     void add(const checkpoint& saved);
+    /// Must follow each series of calls of add().
+    void extend_deliverable();
     [[nodiscard]] bool includes(const crdt::dot& id, const log_entry& entry) const;
     [[nodiscard]] bool includes(const checkpoint& saved) const;
 
@@ -110,6 +120,8 @@ private:
     /// None replaces another. Sorted by the bytes of their vectors, so that equal logs have equal hashes.
     std::vector<checkpoint> checkpoints_;
     crdt::version_vector covered_;
+    /// `covered_`, and all operations that find_ready() leads to from there. No join can make it shrink.
+    crdt::version_vector deliverable_;
     std::size_t entry_bytes_ = 0;
 };
 

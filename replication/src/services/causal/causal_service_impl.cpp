@@ -118,7 +118,7 @@ void causal_service_impl::work() {
 
 void causal_service_impl::catch_up() {
     merge_checkpoints();
-    while (const auto* const ready = order_.find_ready(log())) {
+    while (const auto* const ready = log().find_ready(delivered())) {
         backlog_ += ready->second.bytes();
         deliver(order_.take(ready->first, ready->second));
     }
@@ -271,8 +271,9 @@ void causal_service_impl::draft_checkpoint() {
         return;
     }
     try {
-        // A reload can drop an operation that no other node has. Only a checkpoint can then bring its effect to the
-        // others, and without it they could never deliver this node's later operations.
+        // A reload can drop an operation that no other node has, or replace it by a faulty version that no node can
+        // deliver. Only a checkpoint can then bring its effect to the others, and without it they could never deliver
+        // this node's later operations.
         const bool has_lost_operations = !log().reaches(delivered());
         if (has_lost_operations) {
             draft_ = draft{save_checkpoint(), 0};

@@ -3,8 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include <limits>
-
 namespace phoenix::replication::causal::detail {
 
 crdt::version_vector delivery_order::dependencies_for(const crdt::replica_id& self) const {
@@ -15,19 +13,6 @@ crdt::version_vector delivery_order::dependencies_for(const crdt::replica_id& se
         }
     }
     return direct;
-}
-
-const std::pair<const crdt::dot, log_entry>* delivery_order::find_ready(const causal_log& log) const {
-    const auto& entries = log.entries();
-    for (auto first = entries.begin(); first != entries.end();) {
-        const crdt::replica_id origin = first->first.replica;
-        const auto next = entries.find({origin, delivered_.at(origin) + 1});
-        if (next != entries.end() && next->second.dependencies.leq(delivered_)) {
-            return &*next;
-        }
-        first = entries.upper_bound({origin, std::numeric_limits<std::uint64_t>::max()});
-    }
-    return nullptr;
 }
 
 operation delivery_order::take(const crdt::dot& id, const log_entry& entry) {

@@ -1,4 +1,4 @@
-// The operations that a process has delivered, and the rule that picks the next one from the log.
+// The operations that a process has delivered, and their pasts.
 //
 // An operation's past has an entry for each incarnation that has ever published. So that operations do not grow with
 // restarts, the log leaves out the entries that follow from others: a past that contains an origin's first operation
@@ -22,11 +22,7 @@ public:
     /// Returns the log_entry::dependencies for the next operation of this process.
     [[nodiscard]] crdt::version_vector dependencies_for(const crdt::replica_id& self) const;
 
-    /// Returns an element of causal_log::entries() that is new, and whose past is delivered; null if there is none.
-    /// Examines one operation of each origin.
-    [[nodiscard]] const std::pair<const crdt::dot, log_entry>* find_ready(const causal_log& log) const;
-
-    /// Counts an operation from find_ready() as delivered, and returns it with its whole past.
+    /// Counts an operation from causal_log::find_ready() as delivered, and returns it with its whole past.
     [[nodiscard]] operation take(const crdt::dot& id, const log_entry& entry);
 
     /// Counts the operations of a checkpoint as delivered.
