@@ -1056,7 +1056,13 @@ shard_settings node_impl::shard_settings_of(const node_options& options) {
 
 cluster_lag node_impl::lag() {
     const auto lag_of = [this](shard& data) {
-        return lag_of_cluster(loop_.now(), data.delta(), data.objects().pending(), data.repairs().status());
+        cluster_lag found =
+            lag_of_cluster(loop_.now(), data.delta(), data.objects().pending(), data.repairs().status());
+        if (std::ranges::any_of(found.members, &member_lag::is_report_pending)) {
+            // A caller that waits for convergence should not have to wait for the periodic acks.
+            data.await_reports();
+        }
+        return found;
     };
     cluster_lag all = lag_of(shard_);
     for_each_copy([&](shard& copy) { add_lag(lag_of(copy), all); });

@@ -172,6 +172,19 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     lag.changes += std::max(changes, batches);
 }
 
+/// True if the peer gets these batches from another node, and need not have reported them yet (ack_exchange.hpp). They
+/// are then no evidence of a backlog.
+[[nodiscard]] bool is_report_pending(net::monotonic_time now, const replicator& delta,
+                                     const replicator::link_state& link, const crdt::replica_id& origin) {
+    if (link.peer.is_dependent || origin == delta.self() || link.sender.window().has_any_of(origin)) {
+        return false;
+    }
+    const net::nanoseconds period = delta.options().acks.repeat_interval;
+    const logged_batch* const next = delta.log().find(origin, link.peer.has.at(origin) + 1);
+    // A periodic ack needs some time to arrive.
+    return next != nullptr && now - next->arrived - period < period / 5;
+}
+
 [[nodiscard]] lag_reason reason_of_link(const replicator& delta, const replicator::link_state& link,
                                         const session& connection) {
     // A narrower window follows the rate of the link, so it fills whenever the socket does.
@@ -218,17 +231,25 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 }
 
 /// Returns the backlog of a member, as far as this node knows the member's vector. `known` may be null.
-[[nodiscard]] lag_status backlog_of(net::monotonic_time now, const replicator& delta,
+[[nodiscard]] member_lag backlog_of(net::monotonic_time now, const replicator& delta,
                                     const known_peer* known) {
+    const auto link = std::ranges::find_if(delta.links(), [&](const auto& each) {
+        return known != nullptr && each.second.peer.peer == known->replica;
+    });
     lag_status lag;
+    bool is_any_pending = false;
     for (const auto& [origin, number] : delta.joined()) {
         if (known == nullptr) {
             add_backlog(lag, now, delta.log(), origin, 0, number);
         } else if (known->is_retired ? origin.node == delta.self().node : origin != known->replica) {
-            add_backlog(lag, now, delta.log(), origin, known->has.at(origin), number);
+            if (link != delta.links().end() && is_report_pending(now, delta, link->second, origin)) {
+                is_any_pending = true;
+            } else {
+                add_backlog(lag, now, delta.log(), origin, known->has.at(origin), number);
+            }
         }
     }
-    return lag;
+    return {.changes = lag.changes, .age = lag.age, .is_report_pending = is_any_pending};
 }
 
 /// Returns the ids of the nodes that are exactly two hops away.
@@ -254,12 +275,18 @@ lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const r
     // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
     const known_peer* const known = delta.acks().peers().find(link.peer.peer);
     const batch_vector& has = link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
+    bool is_any_pending = false;
     for (const auto& [origin, number] : delta.joined()) {
-        if (origin != link.peer.peer) {
+        if (origin == link.peer.peer) {
+            continue;
+        }
+        if (is_report_pending(now, delta, link, origin)) {
+            is_any_pending = true;
+        } else {
             add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
         }
     }
-    if (lag.reason == lag_reason::idle && lag.batches > 0) {
+    if (lag.reason == lag_reason::idle && (lag.batches > 0 || is_any_pending)) {
         lag.reason = lag_reason::other_source;
     }
     return lag;
@@ -286,11 +313,9 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     batch_vector anywhere;
     for (const node_id node : acks.other_members()) {
         const known_peer* const known = acks.peers().find(node);
-        const lag_status backlog = backlog_of(now, delta, known);
-        member_lag& row = all.members.emplace_back();
+        member_lag& row = all.members.emplace_back(backlog_of(now, delta, known));
         row.node = node;
-        row.changes = backlog.changes + unbatched;
-        row.age = backlog.age;
+        row.changes += unbatched;
         if (known == nullptr) {
             continue;
         }
@@ -321,6 +346,7 @@ void add_lag(const cluster_lag& copy, cluster_lag& all) {
             row->changes += each.changes;
             row->age = std::max(row->age, each.age);
             row->differing_objects += each.differing_objects;
+            row->is_report_pending = row->is_report_pending || each.is_report_pending;
             // A linked member that lacks its copy has reported nothing about the shard.
             all.is_incomplete = all.is_incomplete || (each.reached == member_route::unreachable &&
                                                       row->reached != member_route::unreachable);

@@ -28,7 +28,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
       name_(options.name), objects_(given.types, self, options.store),
       delta_(objects_, members_.list(), options.delta),
-      repair_(loop_, objects_, progress(), given.calls, options.repair, options.delta.frames,
+      repair_(loop_, objects_, delta_.acks(), given.calls, options.repair, options.delta.frames,
               options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
@@ -477,8 +477,13 @@ std::optional<batch_vector> shard::refuse_writes() {
     if (!delta_.rejoin().try_publish_leftovers(loop_.now())) {
         return std::nullopt;
     }
-    work_.set();
+    await_reports();
     return delta_.joined();
+}
+
+void shard::await_reports() {
+    delta_.acks().await(loop_.now(), delta_.joined());
+    work_.set();
 }
 
 void shard::accept_writes() noexcept {

@@ -212,6 +212,8 @@ public:
                                                                                consistency_level wanted);
     /// Fills in the fields that describe the data, as opposed to links and members.
     void add_status(node_status& status) const;
+    /// Asks the peers that have not reported all batches of this node (ack_exchange::await).
+    void await_reports();
     [[nodiscard]] convergence_status convergence() const;
     /// Computes the ratios and the numbers of members from the other fields.
     void sum_up(convergence_status& result) const;

@@ -40,6 +40,9 @@ public:
     [[nodiscard]] virtual std::uint64_t in_transfer(link_id link,
                                                     const crdt::replica_id& origin) const noexcept = 0;
 
+    /// Asks the peers that do not report this batch soon, since they may owe this node no prompt ack.
+    virtual void await_reports(const crdt::replica_id& origin, std::uint64_t number) = 0;
+
     /// True if all members have joined this batch.
     [[nodiscard]] virtual bool is_held_by_all(const crdt::replica_id& origin,
                                               std::uint64_t number) const noexcept = 0;

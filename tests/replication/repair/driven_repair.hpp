@@ -29,7 +29,7 @@ struct hasty_host final : repair_host {
 /// The protocols `anti_entropy` and `rpc` of one node, which has at most one link.
 class driven_repair {
 public:
-    driven_repair(object_store& objects, const ack_exchange& acks)
+    driven_repair(object_store& objects, ack_exchange& acks)
         : calls(loop, objects.self().node, {}), repair(loop, objects, acks, calls, {}, {}, {}) {
         tasks_.spawn(repair.run());
     }

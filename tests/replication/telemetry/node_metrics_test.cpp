@@ -262,10 +262,15 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
 
 BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_is_expected_from_another_source, two_nodes) {
     test_node& three = add(test_cluster::options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
+    one.options.tuning.delta.acks.repeat_interval = 200ms;
+    two.options.tuning.delta.switch_delay = 2s;
     link();
     world.clog(three.machine(), two.machine());
     three->open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
     BOOST_TEST(reaches("other_source", 1ms));
+    BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "2"}}) == 0, "no report is due");
+    world.run_for(300ms);
+    BOOST_TEST(scrape(*one).reason() == "other_source");
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "2"}}) == 1);
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "3"}}) == 0);
 }

@@ -42,6 +42,8 @@ struct lone_tracer final : batch_progress {
         return 0;
     }
 
+    void await_reports(const crdt::replica_id&, std::uint64_t) override {}
+
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id&, std::uint64_t number) const noexcept override {
         return number <= all_have;
     }

@@ -285,7 +285,8 @@ enum class lag_reason : std::uint8_t {
 [[nodiscard]] std::string_view to_string(lag_reason reason) noexcept;
 
 /// The backlog of a peer: all batches at this node that the peer has not acknowledged, whether or not they were sent.
-/// If there is no link to the peer, only the batches that this process has made are counted.
+/// If there is no link to the peer, only the batches that this process has made are counted. Batches that the peer gets
+/// from a third node count only once its report is overdue (member_lag::is_report_pending).
 struct lag_status {
     lag_reason reason = lag_reason::idle;
     std::uint64_t batches = 0;
@@ -607,10 +608,14 @@ struct member_lag {
     net::nanoseconds age{0};
     /// Objects that differed at the last comparison (peer_convergence). Only linked members are compared.
     std::uint64_t differing_objects = 0;
+    /// True if the member has yet to report changes that it gets from a third node. In a full mesh, such reports may
+    /// take 5 s. These changes count in `changes` and `age` only once their report is overdue.
+    bool is_report_pending = false;
 
     /// False for an unreachable member, since this node may not know which changes that member has.
     [[nodiscard]] bool is_up_to_date() const noexcept {
-        return changes == 0 && differing_objects == 0 && reached != member_route::unreachable;
+        return changes == 0 && differing_objects == 0 && !is_report_pending &&
+               reached != member_route::unreachable;
     }
 };
 
@@ -624,7 +629,8 @@ struct member_lag {
 ///   // node 4 is 12 changes and 3.4 s behind (unreachable)
 ///
 /// The figures come from the reports that nodes exchange anyway, so a member looks behind until its report has arrived:
-/// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
+/// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used. If a report is pending
+/// (member_lag::is_report_pending), node_admin::lag() asks for it, so that a later call has the answer.
 struct cluster_lag {
     /// The id of the node from which the cluster is seen.
     node_id self = 0;

@@ -86,6 +86,12 @@ std::uint64_t shard_tracing::acknowledged(link_id link, const crdt::replica_id& 
                     linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);
 }
 
+void shard_tracing::await_reports(const crdt::replica_id& origin, std::uint64_t number) {
+    batch_vector batches;
+    batches.advance(origin, number);
+    delta_.acks().await(loop_.now(), batches);
+}
+
 std::uint64_t shard_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
     const auto linked = delta_.links().find(link);
     return linked != delta_.links().end() ? linked->second.transfer.covered(origin) : 0;

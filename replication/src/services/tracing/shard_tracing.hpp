@@ -50,6 +50,8 @@ private:
     [[nodiscard]] std::uint64_t in_transfer(link_id link,
                                             const crdt::replica_id& origin) const noexcept override;
 
+    void await_reports(const crdt::replica_id& origin, std::uint64_t number) override;
+
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin,
                                       std::uint64_t number) const noexcept override {
         return delta_.acks().held_by_all(origin) >= number;

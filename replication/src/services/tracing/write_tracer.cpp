@@ -162,6 +162,7 @@ void write_tracer::join_announced(net::monotonic_time now, link_state& from) {
         }
         write.began = progress_.now();
         write.wall_began = progress_.wall_now();
+        progress_.await_reports(key.origin, key.batch);
         report(key, write, trace_step::joined, from.peer.node);
         await_peers(key, write, from.peer.node, trace_outcome::ok);
         return true;

@@ -228,9 +228,6 @@ void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint6
     last_made_ = now;
     last_number_ = last;
     ++context_.counters.batches_made;
-    // The next ack tells peers that this node has the batch. They also learn that from the batch itself,
-    // so the ack is not urgent.
-    context_.acks.schedule(net::later(now, context_.options.acks.interval));
 }
 
 void batch_builder::check() const noexcept {

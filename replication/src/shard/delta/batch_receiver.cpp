@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -21,6 +22,12 @@ namespace {
 
 /// Upper bound for the size of a `batch_part` frame without its key and its part of the delta.
 constexpr std::size_t part_overhead_bytes = 256;
+
+/// Returns the size of the batches after which all peers get a report. Until then, the peers cannot drop these batches
+/// from their logs.
+[[nodiscard]] std::size_t unreported_bytes_max(const delta_options& options) noexcept {
+    return std::min<std::size_t>({256UL * 1024, options.buffer_bytes_kept / 4, options.buffer_bytes_max / 4});
+}
 
 } // namespace
 
@@ -110,10 +117,15 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     const crdt::replica_id origin = from_wire(head.origin);
     const bool is_stamp_refused =
         crdt::timestamp{head.latest.wall_us, head.latest.logical} > context_.objects.timestamps().last();
-    context_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
-                                    std::move(large), changes, is_stamp_refused});
+    unreported_bytes_ +=
+        context_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
+                                        std::move(large), changes, is_stamp_refused});
     ++context_.counters.batches_joined;
-    context_.acks.schedule(net::later(now, context_.options.acks.interval));
+    context_.acks.schedule_report(now);
+    if (unreported_bytes_ >= unreported_bytes_max(context_.options)) {
+        unreported_bytes_ = 0;
+        context_.acks.schedule(net::later(now, context_.options.acks.interval));
+    }
     if (head.group_last != 0) [[unlikely]] {
         context_.kept_together.advance(origin, head.last);
     }

@@ -101,6 +101,8 @@ private:
     /// Number of frames received for multi-part batches and for atomic batches, and how many of them were acknowledged.
     std::uint64_t frames_received_ = 0;
     std::uint64_t frames_acknowledged_ = 0;
+    /// The size of the batches from this peer since they last caused a report to all peers.
+    std::size_t unreported_bytes_ = 0;
 };
 
 } // namespace phoenix::replication

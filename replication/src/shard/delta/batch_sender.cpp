@@ -150,6 +150,10 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     unrequested_bytes_ += batch.bytes;
     sent_.advance(origin, batch.last);
     served_last_ = origin;
+    if (origin == context_.objects.self() && batch.frames.size() == 1) {
+        // A batch in several frames can take long, so an ack announces it.
+        to_.last_own_told = std::max(to_.last_own_told, batch.last);
+    }
     if (!to_.delivered.empty()) {
         // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
         to_.receipt_due = now;

@@ -47,8 +47,8 @@ struct joined_batches {
                    std::size_t samples = batch_log::samples_max) noexcept
         : log(bytes_max, batches_max, samples) {}
 
-    /// Adds a batch that was joined, or one that this node has made.
-    void append(const crdt::replica_id& origin, logged_batch batch) {
+    /// Adds a batch that was joined, or one that this node has made. Returns its size.
+    std::size_t append(const crdt::replica_id& origin, logged_batch batch) {
         const std::uint64_t joined = vector.at(origin);
         PHOENIX_ASSERT(batch.first <= joined + 1 && joined < batch.last,
                        "a batch follows the earlier ones of its origin without a gap", joined, batch.first,
@@ -66,7 +66,9 @@ struct joined_batches {
         if (observer != nullptr) {
             observer->batch_joined(origin, batch);
         }
+        const std::size_t bytes = batch.bytes;
         log.append(origin, std::move(batch));
+        return bytes;
     }
 
     /// Counts a batch as joined without keeping it. Peers that lack it get a state transfer.

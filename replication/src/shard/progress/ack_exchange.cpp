@@ -11,10 +11,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// The budget of spare reports: one in each such period, and a burst after a quiet time.
+constexpr net::nanoseconds between_spare_reports = std::chrono::milliseconds(500);
+constexpr int spare_reports_burst = 8;
+
+} // namespace
 
 ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
                            const codec::limits& frames, protocol_output& out, member_list& members)
@@ -26,6 +35,7 @@ ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, 
 peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
     guard_.check_node(peer, peer);
     peers_.meet_on_link(now, peer);
+    dependents_.reserve(links_.size() + 1);
     peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
     agenda_.add(made);
     by_peer_[peer] = &made;
@@ -42,6 +52,7 @@ peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const cr
 void ack_exchange::link_down(net::monotonic_time now, link_id link) {
     if (const auto found = links_.find(link); found != links_.end()) {
         agenda_.remove(found->second);
+        std::erase(dependents_, &found->second);
         by_peer_.erase(found->second.peer);
         links_.erase(found);
         update_neighbourhood();
@@ -62,6 +73,31 @@ void ack_exchange::update_neighbourhood() {
         linked.push_back(link.peer);
     }
     around_.set_linked(std::move(linked));
+    for (auto& [id, link] : links_) {
+        update_dependence(link);
+    }
+}
+
+bool ack_exchange::has_same_peers(const peer_link& link) const noexcept {
+    const auto is_near = [this](node_id node) {
+        return node == peers_.self() || around_.is_linked(node);
+    };
+    const known_peer* const peer = peers_.find(link.peer);
+    return peer != nullptr && peer->neighbours.size() == links_.size() &&
+           std::ranges::all_of(peer->neighbours, is_near);
+}
+
+void ack_exchange::update_dependence(peer_link& link) noexcept {
+    const bool is_dependent =
+        phase_ != codec::node_phase::open || link.phase != codec::node_phase::open || !has_same_peers(link);
+    if (std::exchange(link.is_dependent, is_dependent) == is_dependent) {
+        return;
+    }
+    if (is_dependent) {
+        dependents_.push_back(&link);
+    } else {
+        std::erase(dependents_, &link);
+    }
 }
 
 void ack_exchange::retire_absent(net::monotonic_time now) {
@@ -82,6 +118,9 @@ void ack_exchange::set_phase(codec::node_phase phase) noexcept {
     phase_ = phase;
     empty_hops_ = 0;
     has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
+    for (auto& [id, link] : links_) {
+        update_dependence(link);
+    }
     schedule_all({});
     check();
 }
@@ -140,6 +179,53 @@ void ack_exchange::schedule_on(peer_link& link, net::monotonic_time due) noexcep
     agenda_.set_timer(link, std::min(link.timer, due));
 }
 
+void ack_exchange::schedule_dependents(net::monotonic_time due) noexcept {
+    if (dependents_.size() > options_.links_per_turn) {
+        return schedule(due);
+    }
+    for (peer_link* const each : dependents_) {
+        if (due < each->ack_due) {
+            schedule_on(*each, due);
+        }
+    }
+}
+
+void ack_exchange::schedule_report(net::monotonic_time now) noexcept {
+    const net::monotonic_time due = net::later(now, options_.interval);
+    schedule_dependents(due);
+    report_due_ = std::min(report_due_, std::max(due, next_spare_report()));
+}
+
+net::monotonic_time ack_exchange::next_spare_report() const noexcept {
+    return reports_paid_until_ - (spare_reports_burst - 1) * between_spare_reports;
+}
+
+bool ack_exchange::owes_report(const peer_link& to) const noexcept {
+    // serve() sees to it that the peer learns of this process's own batches.
+    return to.own.has_unreported(joined_, [&](const crdt::replica_id& origin) {
+        return origin != objects_.self() && !std::ranges::binary_search(to.delivered, origin);
+    });
+}
+
+void ack_exchange::spend_reports(net::monotonic_time now) noexcept {
+    report_due_ = net::no_deadline;
+    auto next = by_peer_.upper_bound(last_reported_);
+    for (std::size_t left = by_peer_.size(); left > 0; --left, ++next) {
+        next = next == by_peer_.end() ? by_peer_.begin() : next;
+        peer_link& link = *next->second;
+        if (link.is_dependent || !owes_report(link)) {
+            continue;
+        }
+        if (now < next_spare_report()) {
+            report_due_ = next_spare_report();
+            return;
+        }
+        reports_paid_until_ = net::later(std::max(reports_paid_until_, now), between_spare_reports);
+        last_reported_ = next->first;
+        schedule_on(link, now);
+    }
+}
+
 void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept {
     for (auto& [id, link] : links_) {
         if (link.has.at(origin) == 0 && !are_linked(link.peer, origin.node)) {
@@ -149,14 +235,13 @@ void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_
 }
 
 void ack_exchange::await(net::monotonic_time now, const batch_vector& batches) {
-    if (!pace().takes_turns()) {
-        return;
-    }
+    // With few links, the acks that a writer has requested usually bring these entries, so no probe is needed.
+    const net::monotonic_time first = pace().takes_turns() ? now : net::later(now, options_.interval);
     for (const auto& [origin, number] : batches) {
         if (origin != objects_.self() && number > awaited_.at(origin)) {
             awaited_.advance(origin, number);
-            awaited_until_ = net::later(now, pace().round());
-            poll_due_ = poll_due_ == net::no_deadline ? now : poll_due_;
+            awaited_until_ = net::later(now, options_.repeat_interval);
+            poll_due_ = poll_due_ == net::no_deadline ? first : poll_due_;
         }
     }
 }
@@ -174,6 +259,10 @@ void ack_exchange::poll(net::monotonic_time now) noexcept {
     poll_due_ = net::later(now, options_.interval);
     if (is_reported || awaited_until_ <= now) {
         poll_due_ = net::no_deadline;
+    }
+    if (!is_reported && awaited_until_ <= now) {
+        // The next caller polls again, even for the same batches.
+        awaited_ = {};
     }
 }
 
@@ -194,6 +283,9 @@ void ack_exchange::wake_due(net::monotonic_time now) noexcept {
     if (turn_due_ <= now) {
         take_turn(now);
     }
+    if (report_due_ <= now) {
+        spend_reports(now);
+    }
     if (poll_due_ <= now) {
         poll(now);
     }
@@ -201,7 +293,7 @@ void ack_exchange::wake_due(net::monotonic_time now) noexcept {
 }
 
 net::monotonic_time ack_exchange::next_due() const noexcept {
-    return std::min({agenda_.next(), turn_due_, poll_due_});
+    return std::min({agenda_.next(), turn_due_, report_due_, poll_due_});
 }
 
 net::monotonic_time ack_exchange::next_page(net::monotonic_time now) const noexcept {
@@ -220,6 +312,11 @@ bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
 
 void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_time other_due) {
     settle_claim(now, to);
+    if (const std::uint64_t made = joined_.at(objects_.self()); made > to.last_own_told) {
+        // The batch was not sent, or takes long. Without an ack, the peer would not know that it is missing.
+        to.last_own_told = made;
+        to.ack_due = std::min(to.ack_due, net::later(now, options_.interval));
+    }
     if (sleeps_when_idle()) {
         update_sleep(now, to);
     }
@@ -322,18 +419,8 @@ void ack_exchange::update_sleep(net::monotonic_time now, peer_link& link) const 
 
 bool ack_exchange::is_idle(const peer_link& link) const noexcept {
     return !link.owes_page && phase_ == codec::node_phase::open && link.phase == codec::node_phase::open &&
-           joined().leq(link.has) && link.has.leq(joined()) && has_acked_all(link) && is_full_mesh();
-}
-
-bool ack_exchange::is_full_mesh() const noexcept {
-    const auto is_near = [this](node_id node) {
-        return node == peers_.self() || around_.is_linked(node);
-    };
-    return std::ranges::all_of(links_, [&](const auto& each) {
-        const known_peer* const peer = peers_.find(each.second.peer);
-        return peer != nullptr && peer->neighbours.size() == links_.size() &&
-               std::ranges::all_of(peer->neighbours, is_near);
-    });
+           joined().leq(link.has) && link.has.leq(joined()) && !owes_report(link) &&
+           std::ranges::all_of(links_, [this](const auto& each) { return has_same_peers(each.second); });
 }
 
 bool ack_exchange::is_asleep() const noexcept {
@@ -394,7 +481,13 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends an ack before such
     // objects, and the ack's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
-    from.phase = message.phase;
+    if (std::exchange(from.phase, message.phase) != message.phase) {
+        update_dependence(from);
+        if (message.phase != codec::node_phase::open) {
+            // A peer that stops or reloads waits until another node has reported all of its batches.
+            schedule_on(from, now);
+        }
+    }
     from.empty_hops = message.empty_hops;
     from.reported = {};
     from.has_more = message.tells_more;
@@ -457,13 +550,14 @@ void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, con
             }
         }
         known->neighbours = from_wire(row.neighbours);
+        update_dependence(from);
         // The peer may have lost links to nodes that reported to it directly. Relay the acks that it now lacks.
         from.others.restart();
         schedule(net::later(now, options_.interval));
     }
     const bool has_advanced = peers_.raise_vector(from.peer, from.reported);
     if (peers_.raise_times(from.peer, 0, credible(row.stable_us)) || has_advanced) {
-        schedule(net::later(now, options_.interval));
+        schedule_dependents(net::later(now, options_.interval));
     }
 }
 
@@ -512,7 +606,7 @@ void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const
     from.receipt_due = std::min(from.receipt_due, net::later(now, options_.interval));
     agenda_.set_timer(from, std::min(from.timer, from.receipt_due));
     if (peers_.raise_vector(from.peer, origin, number)) {
-        schedule(net::later(now, options_.interval));
+        schedule_dependents(net::later(now, options_.interval));
     }
 }
 
@@ -561,7 +655,7 @@ void ack_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
     const peer_link::joined_claim claim = *std::exchange(from.claim, std::nullopt);
     for (const auto& [replica, joined_us] : claim.joined_us) {
         if (peers_.find(replica) != nullptr && peers_.raise_times(replica, joined_us, 0)) {
-            schedule(net::later(now, options_.repeat_interval));
+            schedule_dependents(net::later(now, options_.repeat_interval));
         }
     }
 }

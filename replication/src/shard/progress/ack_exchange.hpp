@@ -3,7 +3,7 @@
 //   ack_exchange acks(objects, joined, options, limits, out, members);
 //   peer_link& peer = acks.link_up(now, link, replica);
 //   acks.receive(now, peer, message);
-//   acks.schedule(now);                             // there is something new to report
+//   acks.schedule_report(now);                      // this node has joined a batch
 //   acks.serve(now, peer);                          // sends an ack if one is due
 //
 // A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
@@ -13,8 +13,13 @@
 // then. stable_time() returns the earliest settled time of all members, so every member has all changes that were
 // made before then.
 //
-// The sender of a batch gets its ack quickly. Other peers need acks only to collect garbage and to find another source
-// of batches, so a node with many links serves them in turns (base/pacing.hpp).
+// If each receiver of a batch told every other, one write would cost N * N frames. So only two kinds of peers get prompt
+// acks: the sender of the batch, and the dependent peers (peer_link::is_dependent). The others learn of the batch from
+// the next ack that they get anyway, or from a spare report. A node sends only a few of those in a second, whatever the
+// number of its links and batches. They reveal a stalled link to an origin before the failure detector does. A caller
+// that needs the reports of such peers asks for them with await().
+//
+// Changes of links concern all peers. A node with many links reports them in turns (base/pacing.hpp).
 //
 // In a placed shard, periodic acks end on a link once both ends have the same batches. The times then stand
 // still until a node calls request_times(). Relays and rival processes depend on periodic acks, and so prevent this.
@@ -123,11 +128,14 @@ public:
     /// Schedules an ack to the process `origin`, if it is linked.
     void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
 
+    /// Schedules the reports of a batch that this node has joined: prompt ones to dependent peers, and spare ones.
+    void schedule_report(net::monotonic_time now) noexcept;
+
     /// Schedules an ack to the peers that are not linked to a new origin, so that they can subscribe to its batches.
     void announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept;
 
     /// Records that a caller waits until the peers have reported these batches, which other nodes have made. Peers that
-    /// take turns are then asked for their acks.
+    /// do not report them soon are asked.
     void await(net::monotonic_time now, const batch_vector& batches);
 
     /// Wakes the links whose timers have expired, or whose turn it is.
@@ -265,7 +273,14 @@ public:
 private:
     void schedule_on(peer_link& link, net::monotonic_time due) noexcept;
     void schedule_all(net::monotonic_time due) noexcept;
+    void schedule_dependents(net::monotonic_time due) noexcept;
+    void update_dependence(peer_link& link) noexcept;
     void take_turn(net::monotonic_time now) noexcept;
+    /// Schedules spare reports to the next peers that lack one, as far as the budget allows.
+    void spend_reports(net::monotonic_time now) noexcept;
+    [[nodiscard]] net::monotonic_time next_spare_report() const noexcept;
+    /// True if this node has joined batches of which no pending ack will tell the peer.
+    [[nodiscard]] bool owes_report(const peer_link& to) const noexcept;
     /// Asks the peers that have not reported `awaited_`.
     void poll(net::monotonic_time now) noexcept;
     [[nodiscard]] net::monotonic_time next_page(net::monotonic_time now) const noexcept;
@@ -274,8 +289,8 @@ private:
     /// Stops or resumes the periodic acks of a link.
     void update_sleep(net::monotonic_time now, peer_link& link) const noexcept;
     [[nodiscard]] bool is_idle(const peer_link& link) const noexcept;
-    /// True if this node and its peers are all linked to each other, and to no other process.
-    [[nodiscard]] bool is_full_mesh() const noexcept;
+    /// True if this node and the peer are linked to the same other processes.
+    [[nodiscard]] bool has_same_peers(const peer_link& link) const noexcept;
     /// Returns an ack without rows and probes.
     [[nodiscard]] codec::ack empty_ack() const;
     void acknowledge(peer_link& to, std::vector<codec::vector_entry> entries);
@@ -315,13 +330,19 @@ private:
     std::map<link_id, peer_link> links_;
     std::map<crdt::replica_id, peer_link*> by_peer_;
     link_agenda agenda_;
+    /// The links with peer_link::is_dependent. It has room for all links.
+    std::vector<peer_link*> dependents_;
+    /// Spare reports go round `by_peer_`, like the turns below. Each moves `reports_paid_until_` into the future.
+    crdt::replica_id last_reported_ = objects_.self();
+    net::monotonic_time reports_paid_until_{};
+    net::monotonic_time report_due_ = net::no_deadline;
     /// The number of links that wait for a turn. They follow `last_in_turn_` in `by_peer_`. Each node begins after its
     /// own id, so that the nodes report to different peers at any time.
     std::size_t turns_owed_ = 0;
     crdt::replica_id last_in_turn_ = objects_.self();
     net::monotonic_time last_turn_{};
     net::monotonic_time turn_due_ = net::no_deadline;
-    /// All batches that await() was given. Polling ends after a round, since the peers' own turns then add little delay.
+    /// The batches that await() was given. Polling ends once the periodic acks have had their time.
     batch_vector awaited_;
     net::monotonic_time awaited_until_{};
     net::monotonic_time poll_due_ = net::no_deadline;

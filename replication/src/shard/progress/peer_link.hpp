@@ -76,7 +76,12 @@ struct peer_link {
 
     // --- Reports to the peer.
 
+    /// True if the peer gets prompt reports of all batches. If the two nodes have different peers, one of them may need
+    /// the other as a source or a relay. If one of them is not open, it waits for the other's vector.
+    bool is_dependent = false;
     vector_ack own;
+    /// The last batch of this process that was sent to the peer, or whose ack is scheduled.
+    std::uint64_t last_own_told = 0;
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_relayed_all = false;

@@ -26,7 +26,7 @@ std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vecto
 
 void vector_ack::take(const crdt::replica_id& origin, std::uint64_t number,
                       std::vector<codec::vector_entry>& unreported) {
-    if (number > sent_.at(origin) && number != batch_vector::retired) {
+    if (is_unreported(origin, number)) {
         unreported.push_back({to_wire(origin), number});
         sent_.advance(origin, number);
     }

@@ -33,7 +33,21 @@ public:
         return sent_revision_ == joined.revision() || joined.entries().leq(sent_);
     }
 
+    /// True if an entry was not sent yet, and `counts(origin)` returns true for it.
+    template <class Predicate>
+    [[nodiscard]] bool has_unreported(const tracked_vector& joined, Predicate counts) const {
+        bool has_any = false;
+        joined.visit_changes(sent_revision_, [&](const crdt::replica_id& origin, std::uint64_t number) {
+            has_any = has_any || (is_unreported(origin, number) && counts(origin));
+        });
+        return has_any;
+    }
+
 private:
+    [[nodiscard]] bool is_unreported(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
+        return number > sent_.at(origin) && number != batch_vector::retired;
+    }
+
     void take(const crdt::replica_id& origin, std::uint64_t number,
               std::vector<codec::vector_entry>& unreported);
 

@@ -91,13 +91,17 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     for (auto& [id, link] : links_) {
         // Adopt the peer's watermarks once their batches are joined. If this node got its state from the peer, it also
         // lacks the removal records that the peer has collected.
-        std::erase_if(link.theirs, [this](const batch_vector& mark) {
+        const std::size_t adopted = std::erase_if(link.theirs, [this](const batch_vector& mark) {
             const bool is_joined = mark.leq(acks_.joined());
             if (is_joined) {
                 raise(mark);
             }
             return is_joined;
         });
+        if (adopted > 0) {
+            // The peer holds its batches back until it knows that this node has those of the watermark.
+            acks_.schedule({}, acks_.link(id).peer);
+        }
     }
     bool is_unsettled = false;
     for (auto& [id, link] : links_) {

@@ -64,8 +64,8 @@ constexpr std::uint32_t answer_bytes = 128UL * 1024;
 
 } // namespace
 
-anti_entropy::anti_entropy(net::loop& owner, object_store& objects, const ack_exchange& others,
-                           rpc_service& calls, const repair_options& options, const codec::limits& frames,
+anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, rpc_service& calls,
+                           const repair_options& options, const codec::limits& frames,
                            std::span<const std::byte> key, std::size_t admin_bytes_max)
     : objects_(objects), others_(others), options_(options), frames_(frames), key_(key.begin(), key.end()),
       full_index_(std::make_shared<shared_index>(owner, objects, key, options.method)),
@@ -135,6 +135,8 @@ void anti_entropy::send_roots() {
         }
     }
     for (peer_repair* const each : partners) {
+        // The peer skips all objects whose changes this node has not reported.
+        others_.schedule({}, each->peer());
         each->begin_round(*digest_);
     }
     if (std::exchange(offers_busy_, false) && !partners.empty()) {

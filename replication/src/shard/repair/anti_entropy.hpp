@@ -62,7 +62,7 @@ public:
     /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
     /// `key`. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
     /// errc::invalid_options.
-    anti_entropy(net::loop& owner, object_store& objects, const ack_exchange& others, rpc_service& calls,
+    anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, rpc_service& calls,
                  const repair_options& options, const codec::limits& frames, std::span<const std::byte> key,
                  std::size_t admin_bytes_max = 0);
 
@@ -201,7 +201,7 @@ private:
     [[nodiscard]] std::shared_ptr<shared_index> index_for(const link_peer& peer);
 
     object_store& objects_;
-    const ack_exchange& others_;
+    ack_exchange& others_;
     repair_options options_;
     codec::limits frames_;
     std::vector<std::byte> key_;

@@ -66,8 +66,8 @@ struct store_options {
 
 /// The acknowledgement of batches.
 struct ack_options {
-    /// Delay between joining a batch and reporting it to peers. The batch's sender gets the ack earlier on request,
-    /// or when this node sends it a batch.
+    /// Delay between joining a batch and reporting it to the peers that depend on the report (ack_exchange.hpp). The
+    /// batch's sender gets the ack earlier on request, or when this node sends it a batch.
     net::nanoseconds interval = std::chrono::milliseconds(20);
 
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.
