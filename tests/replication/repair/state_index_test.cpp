@@ -58,6 +58,14 @@ void add(object_store& objects, const std::string& name, const std::string& elem
     objects.edit<text_set>(name, [&](auto&& set) { set.add(element); });
 }
 
+key_sketch sketch_of(const state_index& index, const key_range& range) {
+    for (;;) {
+        if (const std::optional<key_sketch> found = index.sketch(range)) {
+            return *found;
+        }
+    }
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(equal_content_has_equal_totals_whatever_the_order_of_objects) {
@@ -159,8 +167,8 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
     BOOST_TEST(ours.update());
     BOOST_TEST(others.update());
     const auto differences_in = [&](const key_range& range) {
-        key_sketch left = ours.sketch(range);
-        left -= others.sketch(range);
+        key_sketch left = sketch_of(ours, range);
+        left -= sketch_of(others, range);
         return left.decode().value();
     };
     const auto all = differences_in({});
@@ -325,7 +333,7 @@ BOOST_AUTO_TEST_CASE(an_index_is_small_and_stays_exact_while_its_objects_disappe
             for (const auto& [key_hash, value_hash] : all.list({bits, 0})) {
                 expected.add(key_hash, value_hash);
             }
-            BOOST_TEST((all.sketch({bits, 0}) == expected));
+            BOOST_TEST((sketch_of(all, {bits, 0}) == expected));
         }
     };
     check();

@@ -39,7 +39,8 @@ net::task<bool> copy_repair::run() {
     };
     const merkle_call ask = std::bind_front(&copy_repair::ask_for_hashes, this);
     const search_options options{member_.frame_bytes_max};
-    co_await find_differences(&index_, options, ask, found);
+    const std::function<net::task<>()> pause = std::bind_front(&copy_repair::await_turn, this);
+    co_await find_differences(&index_, options, ask, found, pause);
 
     // This many names, and as many empty copies, fit into the smallest frame.
     constexpr std::size_t names_a_request = 16;
@@ -61,6 +62,11 @@ net::task<> copy_repair::until_hashed() {
     while (!index_.update(bytes_a_turn, changes_)) {
         co_await net::next_turn();
     }
+}
+
+net::task<> copy_repair::await_turn() {
+    co_await net::next_turn();
+    co_await until_hashed();
 }
 
 net::task<codec::merkle_reply> copy_repair::ask_for_hashes(const codec::merkle_request& request) {

@@ -51,6 +51,7 @@ public:
 private:
     /// Waits until the index is up to date. Objects that the member's stream erases change the tree at any time.
     [[nodiscard]] net::task<> until_hashed();
+    [[nodiscard]] net::task<> await_turn();
     [[nodiscard]] net::task<codec::merkle_reply> ask_for_hashes(const codec::merkle_request& request);
     void replace(field_element key_hash, codec::object_copy theirs);
 

@@ -10,6 +10,7 @@
 #include <bit>
 #include <cmath>
 #include <iterator>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -71,6 +72,7 @@ public:
 
     /// Removes the next steps, as many as fit into one request and its reply. Precondition: size() is not 0.
     [[nodiscard]] std::vector<step> take_steps();
+    /// Returns a request without the power sums of its sketches.
     [[nodiscard]] codec::merkle_request request_for(const std::vector<step>& steps) const;
     /// Plans to compare the children whose hashes differ from the peer's.
     void add_differing_children(const std::vector<step>& parents, std::span<const std::byte> theirs);
@@ -95,11 +97,20 @@ private:
 } // namespace
 
 net::task<> find_differences(const state_index* ours, search_options options, merkle_call ask,
-                             std::function<void(field_element)> found) {
+                             std::function<void(field_element)> found, std::function<net::task<>()> pause) {
     search_plan plan(*ours, options);
     while (plan.size() > 0) {
         const std::vector<search_plan::step> steps = plan.take_steps();
-        const codec::merkle_request request = plan.request_for(steps);
+        codec::merkle_request request = plan.request_for(steps);
+        for (std::size_t row = 0; row < request.capacities.size();) {
+            if (const std::optional<key_sketch> sketch = ours->sketch(steps[row].range)) {
+                std::ranges::transform(std::span(sketch->sums()).first(2 * steps[row].capacity + 1),
+                                       std::back_inserter(request.power_sums), &field_element::value);
+                ++row;
+            } else if (pause) {
+                co_await pause();
+            }
+        }
         const codec::merkle_reply reply = co_await ask(request);
 
         // For `children`, the peer sends its hashes, and this side compares them.
@@ -174,10 +185,7 @@ codec::merkle_request search_plan::request_for(const std::vector<step>& steps) c
         if (next.query == codec::merkle_query::children) {
             request.hash_bytes = static_cast<std::uint8_t>(hash_bytes());
         } else if (next.query == codec::merkle_query::sketch) {
-            const key_sketch ours = index_.sketch(next.range);
             request.capacities.push_back(static_cast<std::uint8_t>(next.capacity));
-            std::ranges::transform(std::span(ours.sums()).first(2 * next.capacity + 1),
-                                   std::back_inserter(request.power_sums), &field_element::value);
         } else {
             for (const auto& [key_hash, value_hash] : index_.list(next.range)) {
                 request.names.push_back(key_hash.value());

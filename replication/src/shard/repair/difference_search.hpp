@@ -38,7 +38,10 @@ struct search_options {
 /// Calls `found` with the key hash of each differing object. The index must be up to date at the start, and whenever
 /// `ask` returns. It may change in between; at worst, a difference is then missed until the next search. Throws
 /// errc::protocol_violation if a reply does not fit its request, and errc::limit_exceeded if too many ranges differ.
+/// `pause` is awaited between the steps of computing a sketch, and must leave the index up to date, like `ask`. A caller
+/// that may block its loop needs none.
 [[nodiscard]] net::task<> find_differences(const state_index* ours, search_options options, merkle_call ask,
-                                           std::function<void(field_element)> found);
+                                           std::function<void(field_element)> found,
+                                           std::function<net::task<>()> pause = {});
 
 } // namespace phoenix::replication

@@ -17,16 +17,14 @@ constexpr std::size_t ranges_a_turn = 8;
 using range_differences = std::optional<std::vector<difference>>;
 
 [[nodiscard]] range_differences compare_sketch(const state_index& ours, const key_range& range,
+                                               const key_sketch& own,
                                                std::span<const std::uint64_t> power_sums) {
-    if (!ours.has_sketches()) {
-        return std::nullopt;
-    }
     key_sketch::power_sums theirs{};
     std::ranges::transform(power_sums, theirs.begin(),
                            [](std::uint64_t each) { return field_element(each); });
     // Equal objects cancel out, which leaves a sketch of the differences.
     key_sketch sketch(theirs);
-    sketch -= ours.sketch(range);
+    sketch -= own;
     const auto differing = sketch.decode(power_sums.size());
     if (!differing) {
         return std::nullopt;
@@ -85,12 +83,16 @@ net::task<codec::merkle_reply> compare_ranges(const state_index* ours, repair_ho
             continue;
         }
         range_differences found;
-        if (request.query == codec::merkle_query::sketch) {
-            const std::size_t sums = 2 * std::size_t{request.capacities[row]} + 1;
-            found = compare_sketch(*ours, range, power_sums.first(sums));
-            power_sums = power_sums.subspan(sums);
-        } else {
+        if (request.query != codec::merkle_query::sketch) {
             found = compare_list(*ours, range, request);
+        } else if (ours->has_sketches()) {
+            std::optional<key_sketch> own = ours->sketch(range);
+            for (; !own; own = ours->sketch(range)) {
+                co_await host->pause();
+            }
+            const std::size_t sums = 2 * std::size_t{request.capacities[row]} + 1;
+            found = compare_sketch(*ours, range, *own, power_sums.first(sums));
+            power_sums = power_sums.subspan(sums);
         }
         if (!found) {
             reply.overflowed.push_back(range.prefix);

@@ -59,7 +59,9 @@ net::task<> peer_repair::search() {
     };
     const planned_search planned = *search_;
     const search_options options{context_.bounds.frame_bytes_max, planned.part};
-    co_await find_differences(&link_.index(), options, ask, found);
+    const std::function<net::task<>()> pause =
+        std::bind_front(&repair_link::pause, &link_, net::nanoseconds(0));
+    co_await find_differences(&link_.index(), options, ask, found, pause);
 
     search_.reset();
     comparison_.end_search(planned.round, planned.part);

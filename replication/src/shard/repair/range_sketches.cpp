@@ -1,7 +1,6 @@
 #include "shard/repair/range_sketches.hpp"
 
 #include <cstring>
-#include <utility>
 
 namespace phoenix::replication {
 
@@ -9,6 +8,10 @@ namespace {
 
 /// A subtree is split above this number of entries, and joined again below half of it.
 constexpr std::size_t unsplit_entries_max = 1024;
+/// A turn begins no further part after this number of entries.
+constexpr std::size_t sketched_entries_a_turn = 256;
+/// Adding up this many sketches counts as one entry.
+constexpr std::size_t sums_an_entry = 4;
 
 [[nodiscard]] std::size_t digit_after(unsigned bits, std::uint64_t key) noexcept {
     return key_range::of(key, bits + merkle_tree::level_bits).prefix % merkle_tree::fanout;
@@ -26,63 +29,72 @@ field_element value_hash_in(const digest256& value) noexcept {
     return field_element(word);
 }
 
-void range_sketches::change(field_element key_hash, field_element before, field_element after) {
+void range_sketches::change(field_element key_hash, field_element before, field_element after) noexcept {
     if (before == after) {
         return;
     }
-    key_sketch term;
-    term.add(key_hash, after - before);
-    const bool is_added = before == field_element();
     subtree* each = &root_;
-    unsigned bits = 0;
-    for (;; bits += merkle_tree::level_bits) {
-        each->sketch += term;
-        each->entries = each->entries + (is_added ? 1U : 0U) - (after == field_element() ? 1U : 0U);
-        if (each->entries < unsplit_entries_max / 2) {
-            each->children = std::vector<subtree>();
-        }
-        if (each->children.empty()) {
-            break;
-        }
+    for (unsigned bits = 0; !each->children.empty(); bits += merkle_tree::level_bits) {
+        each->changes_left = 0;
         each = &each->children[digit_after(bits, tree_key(key_hash))];
     }
-    if (is_added && each->entries > unsplit_entries_max && bits < 64) {
-        std::vector<subtree> parts(merkle_tree::fanout);
-        for (std::size_t index = 0; index < parts.size(); ++index) {
-            parts[index] = add_up(merkle_tree::child(key_range::of(tree_key(key_hash), bits), index));
-        }
-        each->children = std::move(parts);
+    if (each->changes_left > 0 && --each->changes_left > 0) {
+        each->sketch.add(key_hash, after - before);
     }
 }
 
-key_sketch range_sketches::of(const key_range& range) const {
-    const subtree* around = &root_;
-    unsigned bits = 0;
-    for (; !around->children.empty() && bits + merkle_tree::level_bits <= range.bits;
-         bits += merkle_tree::level_bits) {
-        around = &around->children[digit_after(bits, range.first())];
-    }
-    if (bits == range.bits) {
-        return around->sketch;
-    }
-    if (around->children.empty()) {
-        return add_up(range).sketch;
-    }
+std::optional<key_sketch> range_sketches::of(const key_range& range) {
     key_sketch sum;
-    for (std::size_t index = digit_after(bits, range.first()); index <= digit_after(bits, range.last());
-         ++index) {
-        sum += around->children[index].sketch;
+    if (add(root_, {}, range, sum)) {
+        return sum;
     }
-    return sum;
+    work_ = 0;
+    return std::nullopt;
 }
 
-range_sketches::subtree range_sketches::add_up(const key_range& range) const {
-    subtree sum;
-    for (const merkle_tree::entry& each : tree_.entries(range)) {
-        sum.sketch.add(key_hash_in(each.key), value_hash_in(each.value));
-        ++sum.entries;
+bool range_sketches::add(subtree& node, const key_range& covered, const key_range& wanted, key_sketch& sum) {
+    const std::size_t entries = tree_.size(covered);
+    if (entries < unsplit_entries_max / 2 && !node.children.empty()) {
+        node = subtree();
+    } else if (entries > unsplit_entries_max && node.children.empty()) {
+        node.children.resize(merkle_tree::fanout);
+        node.changes_left = 0;
     }
-    return sum;
+    if (wanted.bits > covered.bits) {
+        return add_parts(node, covered, wanted, sum);
+    }
+    if (node.changes_left == 0) {
+        key_sketch fresh;
+        if (work_ >= sketched_entries_a_turn || !add_parts(node, covered, covered, fresh)) {
+            return false;
+        }
+        node.sketch = fresh;
+        work_ += node.children.size() / sums_an_entry;
+    }
+    node.changes_left = node.children.empty() ? entries / 2 + 1 : 1;
+    sum += node.sketch;
+    return true;
+}
+
+bool range_sketches::add_parts(subtree& node, const key_range& covered, const key_range& wanted,
+                               key_sketch& sum) {
+    if (node.children.empty()) {
+        if (work_ >= sketched_entries_a_turn) {
+            return false;
+        }
+        for (const merkle_tree::entry& each : tree_.entries(wanted)) {
+            sum.add(key_hash_in(each.key), value_hash_in(each.value));
+            ++work_;
+        }
+        return true;
+    }
+    const std::size_t last = digit_after(covered.bits, wanted.last());
+    for (std::size_t index = digit_after(covered.bits, wanted.first()); index <= last; ++index) {
+        if (!add(node.children[index], merkle_tree::child(covered, index), wanted, sum)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 } // namespace phoenix::replication

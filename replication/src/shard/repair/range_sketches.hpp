@@ -2,10 +2,14 @@
 //
 //   range_sketches sketches(tree);
 //   sketches.change(key_hash, before, after);       // after each change of the tree
-//   const key_sketch all = sketches.of({});
+//   while (!(all = sketches.of({}))) { ... }        // let other tasks run
 //
-// Only large subtrees keep a sketch. Sketches are linear, so that of any other range is the sum of a few kept ones, or
-// of at most about a thousand entries. Not thread-safe.
+// Nothing is computed until a sketch is needed, which is only if two roots differ. The tree is then divided into parts
+// of up to about a thousand entries. Sketches are linear, so that of a larger range is the sum of those of its parts.
+//
+// Writes in flight make the roots of a busy cluster differ in most rounds. So a part keeps its sketch, and follows the
+// changes of the tree. It gives up once these have cost about half as much as a new sketch, unless it is read before.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/merkle_tree.hpp>
@@ -15,6 +19,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -32,26 +37,36 @@ namespace phoenix::replication {
 
 class range_sketches {
 public:
-    /// `tree` must be empty, and outlive the sketches.
+    /// `tree` must outlive the sketches.
     explicit range_sketches(const merkle_tree& tree) noexcept : tree_(tree) {}
 
-    /// Records that a value hash has changed; 0 stands for no entry. Does not throw if `after` is 0.
-    void change(field_element key_hash, field_element before, field_element after);
+    /// Records that a value hash has changed; 0 stands for no entry.
+    void change(field_element key_hash, field_element before, field_element after) noexcept;
 
-    [[nodiscard]] key_sketch of(const key_range& range) const;
+    /// Returns nothing if the work for one turn of the loop is done. The next call continues that work, even if the tree
+    /// has changed in between.
+    [[nodiscard]] std::optional<key_sketch> of(const key_range& range);
 
 private:
     struct subtree {
         key_sketch sketch;
-        std::size_t entries = 0;
+        /// The number of changes that make `sketch` outdated; 0 if it is. It is at most 1 if there are children.
+        std::size_t changes_left = 0;
         /// Empty, or one for each child in the Merkle tree.
         std::vector<subtree> children;
     };
 
-    [[nodiscard]] subtree add_up(const key_range& range) const;
+    /// Adds the entries in `wanted` to `sum`. `node` covers `covered`, which overlaps `wanted`. Returns false if the
+    /// work for this turn is done; `sum` is then incomplete.
+    [[nodiscard]] bool add(subtree& node, const key_range& covered, const key_range& wanted, key_sketch& sum);
+    /// Like add(), but ignores the node's own sketch. `wanted` lies within `covered`.
+    [[nodiscard]] bool add_parts(subtree& node, const key_range& covered, const key_range& wanted,
+                                 key_sketch& sum);
 
     const merkle_tree& tree_;
     subtree root_;
+    /// The work since of() last returned nothing, in entries.
+    std::size_t work_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -308,9 +308,7 @@ void state_index::set_value(std::size_t index, const digest256& value) {
     const field_element before = value_hash(index);
     const field_element after = value_hash_in(value);
     tree_.assign(index, after != field_element() ? std::optional(value) : std::nullopt);
-    if (has_sketches_) {
-        sketches_.change(key_hash(index), before, after);
-    }
+    sketches_.change(key_hash(index), before, after);
 }
 
 bool state_index::is_corrupt(std::size_t index) {
@@ -352,7 +350,7 @@ std::vector<std::pair<field_element, field_element>> state_index::list(const key
     return found;
 }
 
-key_sketch state_index::sketch(const key_range& of) const {
+std::optional<key_sketch> state_index::sketch(const key_range& of) const {
     PHOENIX_ASSERT(has_sketches_, "only an index with sketches is asked for one");
     return sketches_.of(of);
 }

@@ -106,8 +106,8 @@ public:
 
     [[nodiscard]] bool has_sketches() const noexcept { return has_sketches_; }
 
-    /// Precondition: has_sketches().
-    [[nodiscard]] key_sketch sketch(const key_range& of) const;
+    /// Returns nothing if the sketch needs more turns: pause, and call again. Precondition: has_sketches().
+    [[nodiscard]] std::optional<key_sketch> sketch(const key_range& of) const;
 
     /// Returns the key hashes and value hashes of the objects in a range, sorted by key hash. Omits objects without
     /// content.
@@ -253,7 +253,7 @@ private:
     /// The number of indices when the present pass began.
     std::size_t indices_ = 0;
     merkle_tree tree_;
-    range_sketches sketches_{tree_};
+    mutable range_sketches sketches_{tree_};
     /// For each group of indices, the change number to which row::was_current refers.
     std::vector<std::uint64_t> reviewed_;
     std::uint64_t work_ = 0;
