@@ -34,7 +34,14 @@ void range_sketches::change(field_element key_hash, field_element before, field_
         return;
     }
     subtree* each = &root_;
-    for (unsigned bits = 0; !each->children.empty(); bits += merkle_tree::level_bits) {
+    for (unsigned bits = 0;; bits += merkle_tree::level_bits) {
+        if (each->entries) {
+            *each->entries += before == field_element() ? 1U : 0U;
+            *each->entries -= after == field_element() ? 1U : 0U;
+        }
+        if (each->children.empty()) {
+            break;
+        }
         each->changes_left = 0;
         each = &each->children[digit_after(bits, tree_key(key_hash))];
     }
@@ -53,9 +60,13 @@ std::optional<key_sketch> range_sketches::of(const key_range& range) {
 }
 
 bool range_sketches::add(subtree& node, const key_range& covered, const key_range& wanted, key_sketch& sum) {
-    const std::size_t entries = tree_.size(covered);
+    if (!node.entries) {
+        node.entries = tree_.size(covered);
+    }
+    const std::size_t entries = *node.entries;
     if (entries < unsplit_entries_max / 2 && !node.children.empty()) {
-        node = subtree();
+        node.children = std::vector<subtree>();
+        node.changes_left = 0;
     } else if (entries > unsplit_entries_max && node.children.empty()) {
         node.children.resize(merkle_tree::fanout);
         node.changes_left = 0;

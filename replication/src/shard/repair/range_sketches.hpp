@@ -50,6 +50,8 @@ public:
 private:
     struct subtree {
         key_sketch sketch;
+        /// Counted at the first visit. Asking the tree each time would read the slots of all small subtrees.
+        std::optional<std::size_t> entries;
         /// The number of changes that make `sketch` outdated; 0 if it is. It is at most 1 if there are children.
         std::size_t changes_left = 0;
         /// Empty, or one for each child in the Merkle tree.
