@@ -26,6 +26,7 @@ class Field:
     is_list: bool = False
     is_optional: bool = False
     attributes: dict = field(default_factory=dict)
+    default: str = ""
 
     @property
     def has_size(self):
@@ -86,7 +87,8 @@ def parse(path):
             current = None if head["end"] else opened
         elif current and (found := FIELD.fullmatch(line)):
             current.fields.append(Field(found["name"], doc, found["type"].strip("[]"), found["type"].startswith("["),
-                                        found["default"] == "null", parse_attributes(found["attributes"])))
+                                        found["default"] == "null", parse_attributes(found["attributes"]),
+                                        found["default"] or ""))
         elif current and (found := ENUMERATOR.fullmatch(line)):
             current.fields.append(Field(found["name"], doc))
         elif line == "}":

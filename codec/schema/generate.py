@@ -4,7 +4,7 @@
   generate.py --list     prints their names
   generate.py --schemas  prints the names of the schemas
 
-flatc generates the accessors, builders and verifiers that this code calls. Its object API is not used, for three
+flatc generates the accessors, structs and verifiers that this code calls. Its object API is not used, for three
 reasons. Its structs need flatbuffers.h, which would then be part of the installed headers and of every source of
 replication. They have no std::byte, durations, fixed arrays or views. And they cannot turn pools back into rows.
 """
@@ -104,6 +104,11 @@ def has_views(definition, table):
 
 def maximum(field):
     return re.sub(r"2\^(\d+)", r"(std::uint64_t{1} << \1)", field.attributes["max"])
+
+
+def inlining(table):
+    # Without inlining, each list costs several calls, even if it is absent.
+    return "[[gnu::flatten]] " * ("hot" in table.attributes)
 
 
 # --- Headers.
@@ -246,8 +251,8 @@ def define_encode(table):
     lines += ["out.set_lane(on);"] * (table.attributes.get("lane") == "either")
     lines += [f"const auto {each.name}_text = out.text(message.{member_name(each)});" for each in table.fields
               if each.type == "string"]
-    lines += [f"reserve_columns(out.flat(), {', '.join(each.name + '_column' for each in lists)});"] * bool(lists)
-    arguments = ["out.flat()"]
+    lines += [f"{each.name}_column.open(out);" for each in lists]
+    arguments = []
     for each in table.fields:
         value = "message." + member_name(each)
         if each.is_list:
@@ -260,10 +265,11 @@ def define_encode(table):
             arguments.append(f"&{each.name}_struct")
         else:
             arguments.append(write_element(value, each, table, 1))
-    identifier = f', "{table.attributes["identifier"]}"' if "identifier" in table.attributes else ""
+    if "identifier" in table.attributes:
+        lines.append(f'out.set_identifier("{table.attributes["identifier"]}");')
     finish = "finish" if table.kind else "finish_body"
-    lines.append(f"return out.{finish}(wire::Create{table.name}({', '.join(arguments)}){identifier});")
-    return block(encode_signature(table, False), lines)
+    lines.append(f"return out.{finish}<wire::Create{table.name}>({', '.join(arguments)});")
+    return block(inlining(table) + encode_signature(table, False), lines)
 
 
 # --- Decoding.
@@ -317,8 +323,7 @@ def define_read(table):
             values.append(read_element(value, each, table, 1))
     lines += block(f"{name} message", [each + "," for each in values], "};")
     lines += [*(f"{each}_column.finish();" for each in pools), "check_fields(message, bounds);", "return message;"]
-    # Without inlining, each list costs several calls, even if it is absent.
-    return block("[[gnu::flatten]] " * ("hot" in table.attributes) + f"{name} {name}::{READ}", lines)
+    return block(inlining(table) + f"{name} {name}::{READ}", lines)
 
 
 # --- Lists for generic code.
@@ -372,6 +377,9 @@ def message_list():
 
 
 def messages():
+    # message_builder leaves out the fields that are 0, and a reader would take any other default for their value.
+    if wrong := [each.name for table in SCHEMAS.tables for each in table.fields if each.default not in ("", "null")]:
+        raise SystemExit(f"expected fields without a default other than null, found {', '.join(wrong)}")
     lines = [line for table in MESSAGES for define in (define_check, define_encode, define_read)
              for line in ("", *define(table))]
     layouts = [f'{{"{each.snake_name}", wire::{each.name}TypeTable}},' for each in SCHEMAS.tables

@@ -186,9 +186,8 @@ frame entries_writer::finish(const batch_head& head) {
 frame entries_writer::finish(std::uint64_t transfer, std::uint64_t sequence) {
     message_builder out(frame_kind::transfer_objects, bounds_, bytes() - fixed_bytes);
     const written_columns all(out, entries().columns_);
-    frame made =
-        out.finish(wire::CreateTransferObjects(out.flat(), transfer, sequence, all.types, all.type_ends,
-                                               all.key_ends, all.keys, all.delta_ends, all.deltas));
+    frame made = out.finish<wire::CreateTransferObjects>(transfer, sequence, all.types, all.type_ends,
+                                                         all.key_ends, all.keys, all.delta_ends, all.deltas);
     clear();
     return made;
 }
@@ -197,10 +196,9 @@ frame detail::encode_batch(const batch_head& head, const entry_columns& columns,
     check_head("batch", head);
     message_builder out(frame_kind::batch, bounds, bytes_of(columns));
     const written_columns all(out, columns);
-    return out.finish(wire::CreateBatch(out.flat(), head.origin.node, head.origin.incarnation, head.first,
-                                        head.last, head.latest.wall_us, head.latest.logical, all.types,
-                                        all.type_ends, all.key_ends, all.keys, all.delta_ends, all.deltas,
-                                        head.group_last));
+    return out.finish<wire::CreateBatch>(head.origin.node, head.origin.incarnation, head.first, head.last,
+                                         head.latest.wall_us, head.latest.logical, all.types, all.type_ends,
+                                         all.key_ends, all.keys, all.delta_ends, all.deltas, head.group_last);
 }
 
 entry entries_view::operator[](std::size_t index) const noexcept {

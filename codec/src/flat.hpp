@@ -1,4 +1,4 @@
-// Builds each FlatBuffer in the memory of its frame, and verifies received FlatBuffers before they are read.
+// Verifies received FlatBuffers before they are read, and converts between their columns and the lists of messages.
 #pragma once
 
 #include <phoenix/codec/detail/message.hpp>
@@ -6,6 +6,7 @@
 #include <phoenix/codec/limits.hpp>
 
 #include "checks.hpp"
+#include "message_builder.hpp"
 
 #include <algorithm>
 #include <array>
@@ -13,7 +14,6 @@
 #include <cstdint>
 #include <cstring>
 #include <map>
-#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -24,88 +24,6 @@
 #include <flatbuffers/flatbuffers.h>
 
 namespace phoenix::codec::detail {
-
-/// Memory for a FlatBufferBuilder, with room for the frame's header before the payload.
-class frame_memory final : public flatbuffers::Allocator {
-public:
-    std::uint8_t* allocate(std::size_t size) override;
-    void deallocate(std::uint8_t* at, std::size_t size) override;
-    std::uint8_t* reallocate_downward(std::uint8_t* old_at, std::size_t old_size, std::size_t new_size,
-                                      std::size_t in_use_back, std::size_t in_use_front) override;
-
-    /// Returns the beginning of the frame that has this payload, as a pointer that keeps the memory alive.
-    [[nodiscard]] std::shared_ptr<std::uint64_t[]> words_before(const std::uint8_t* payload) const;
-
-private:
-    [[nodiscard]] std::uint8_t* front() const noexcept;
-
-    std::shared_ptr<std::uint64_t[]> words_;
-};
-
-/// Builds one message. One allocation is enough if `bytes` covers all columns and texts of the message.
-class message_builder {
-public:
-    message_builder(frame_kind kind, const limits& bounds, std::size_t bytes);
-
-    /// For the body of a call.
-    message_builder(std::string_view table, const limits& bounds, std::size_t bytes);
-
-    [[nodiscard]] flatbuffers::FlatBufferBuilder& flat() noexcept { return builder_; }
-
-    /// Replaces lane_of().
-    void set_lane(lane on) noexcept { lane_ = on; }
-
-    template <class Number>
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<Number>> column(std::span<const Number> values) {
-        return values.empty() ? 0 : builder_.CreateVector(values.data(), values.size());
-    }
-
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>>
-    column(std::span<const std::byte> values) {
-        return column(std::span(reinterpret_cast<const std::uint8_t*>(values.data()), values.size()));
-    }
-
-    template <class Element>
-    [[nodiscard]] auto column(const std::vector<Element>& values) {
-        return column(std::span(values));
-    }
-
-    template <class Struct, class Rows, class Row = typename Rows::value_type>
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<const Struct*>> rows(const Rows& values) {
-        static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
-        return values.empty() ? 0
-                              : builder_.CreateVectorOfStructs(reinterpret_cast<const Struct*>(values.data()),
-                                                               values.size());
-    }
-
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::String> text(std::string_view value) {
-        return value.empty() ? 0 : builder_.CreateString(value.data(), value.size());
-    }
-
-    template <class Table>
-    [[nodiscard]] frame finish(flatbuffers::Offset<Table> root, const char* identifier = nullptr) {
-        builder_.Finish(root, identifier);
-        return seal();
-    }
-
-    template <class Table>
-    [[nodiscard]] rpc_body finish_body(flatbuffers::Offset<Table> root) {
-        builder_.Finish(root);
-        const auto* const first = reinterpret_cast<const std::byte*>(builder_.GetBufferPointer());
-        return {first, first + checked_length()};
-    }
-
-private:
-    [[nodiscard]] std::uint32_t checked_length() const;
-    [[nodiscard]] frame seal();
-
-    std::string_view table_;
-    frame_kind kind_ = {};
-    lane lane_ = {};
-    std::uint32_t bytes_max_;
-    frame_memory memory_;
-    flatbuffers::FlatBufferBuilder builder_;
-};
 
 /// Returns a verifier that accepts a single table without nested tables.
 [[nodiscard]] flatbuffers::Verifier make_verifier(std::string_view table, std::span<const std::byte> payload,
@@ -210,7 +128,7 @@ struct lists_writer {
 
 // --- For the code that generate.py writes.
 
-/// A vector that is written in place. Pass all its parts to count(), call reserve_columns(), and pass them to append().
+/// A vector that is written in place. Pass all its parts to count(), call open(), and pass them to append().
 template <class Element>
 class column_writer {
 public:
@@ -221,19 +139,10 @@ public:
 
     [[nodiscard]] std::size_t bytes() const noexcept { return size_ * sizeof(Element); }
 
-    /// Places the vector before the last `used` bytes of the buffer, and adds its own.
-    void place(std::size_t& used) noexcept {
+    void open(message_builder& out) {
         if (size_ > 0) {
-            constexpr std::size_t alignment = std::max(alignof(Element), sizeof(flatbuffers::uoffset_t));
-            used = (used + bytes() + alignment - 1) / alignment * alignment + sizeof(flatbuffers::uoffset_t);
-            offset_ = static_cast<flatbuffers::uoffset_t>(used);
-        }
-    }
-
-    void open(std::uint8_t* buffer_end) noexcept {
-        if (size_ > 0) {
-            flatbuffers::WriteScalar(buffer_end - offset_, static_cast<flatbuffers::uoffset_t>(size_));
-            elements_ = buffer_end - offset_ + sizeof(flatbuffers::uoffset_t);
+            elements_ = out.add_vector<Element>(size_);
+            offset_ = out.last_offset();
         }
     }
 
@@ -268,27 +177,11 @@ private:
         }
     }
 
-    std::uint8_t* elements_ = nullptr;
+    std::byte* elements_ = nullptr;
     std::size_t size_ = 0;
     flatbuffers::uoffset_t offset_ = 0;
     std::uint32_t end_ = 0;
 };
-
-/// Makes room for all columns of a message in one step, which is far cheaper than a vector at a time. Add nothing else to
-/// the builder until they are written, since it could move its memory.
-template <class... Elements>
-void reserve_columns(flatbuffers::FlatBufferBuilder& builder, column_writer<Elements>&... columns) {
-    std::size_t used = builder.GetSize();
-    (columns.place(used), ...);
-    if (used > builder.GetSize()) {
-        const std::size_t bytes = used - builder.GetSize() - sizeof(flatbuffers::uoffset_t);
-        std::uint8_t* room = nullptr;
-        builder.CreateUninitializedVector(bytes, &room);
-        // The padding between the columns is sent, too.
-        std::memset(room, 0, bytes);
-        (columns.open(builder.GetCurrentBufferPointer() + used), ...);
-    }
-}
 
 /// Hands out the parts of a pool. Parts cannot overlap, so the size of a decoded message is bounded by its payload.
 template <class Element>

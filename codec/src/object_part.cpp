@@ -57,9 +57,9 @@ frame encode(const batch_part& message, const limits& bounds) {
     const auto bytes = out.column(part.bytes);
     const auto key = out.column(part.key);
     const batch_head& head = message.head;
-    return out.finish(wire::CreateBatchPart(out.flat(), head.origin.node, head.origin.incarnation, head.first,
-                                            head.last, head.latest.wall_us, head.latest.logical, part.type,
-                                            key, part.offset, part.total, bytes, head.group_last));
+    return out.finish<wire::CreateBatchPart>(head.origin.node, head.origin.incarnation, head.first, head.last,
+                                             head.latest.wall_us, head.latest.logical, part.type, key,
+                                             part.offset, part.total, bytes, head.group_last);
 }
 
 batch_part batch_part::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -76,9 +76,9 @@ frame encode(const transfer_part& message, const limits& bounds) {
     message_builder out(transfer_part::kind, bounds, part.key.size() + part.bytes.size());
     const auto bytes = out.column(part.bytes);
     const auto key = out.column(part.key);
-    return out.finish(wire::CreateTransferPart(out.flat(), message.transfer, message.sequence, part.type, key,
-                                               part.offset, part.total, bytes, message.slice,
-                                               message.has_more_slices));
+    return out.finish<wire::CreateTransferPart>(message.transfer, message.sequence, part.type, key,
+                                                part.offset, part.total, bytes, message.slice,
+                                                message.has_more_slices);
 }
 
 transfer_part transfer_part::read(std::span<const std::byte> payload, const limits& bounds) {

@@ -74,10 +74,10 @@ void check_ack(const ack_columns& columns, const limits& bounds) {
     const auto neighbours = out.column(columns.neighbours.values);
     const auto joined_us = out.column(columns.joined_us);
     const auto stable_us = out.column(columns.stable_us);
-    return out.finish(wire::CreateAck(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
-                                      message.latest.wall_us, message.latest.logical, joined_us, stable_us,
-                                      static_cast<wire::NodePhase>(message.phase), message.asks,
-                                      message.answers, message.tells_more, message.empty_hops));
+    return out.finish<wire::CreateAck>(about, flags, has_ends, has, neighbour_ends, neighbours,
+                                       message.latest.wall_us, message.latest.logical, joined_us, stable_us,
+                                       static_cast<wire::NodePhase>(message.phase), message.asks,
+                                       message.answers, message.tells_more, message.empty_hops);
 }
 
 [[nodiscard]] ack_columns ack_columns_of(const wire::Ack& flat) {

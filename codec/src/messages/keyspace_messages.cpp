@@ -22,14 +22,15 @@ frame encode_envelope(const channel_address& address, std::span<const frame> fra
     message_builder out(frame_kind::keyspace_frames, bounds, length);
     out.set_lane(frames.front().on());
     // The first vector ends with the payload. So its frames are aligned, and the receiver reads them in place.
-    std::uint8_t* content = nullptr;
-    const auto enclosed = out.flat().CreateUninitializedVector(length, &content);
-    auto* next = reinterpret_cast<std::byte*>(content);
+    std::byte* next = out.add_vector<std::byte>(length);
+    const flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>> enclosed(out.last_offset());
     for (const frame& each : frames) {
-        next = std::ranges::copy(each.bytes(), next).out;
+        // Not ranges::copy, which copies single bytes in g++ 12.
+        const std::span<const std::byte> whole = each.bytes();
+        next = std::copy(whole.begin(), whole.end(), next);
     }
-    return out.finish(wire::CreateKeyspaceFrames(out.flat(), address.keyspace, address.shard,
-                                                 address.sender_offer, address.receiver_offer, enclosed));
+    return out.finish<wire::CreateKeyspaceFrames>(address.keyspace, address.shard, address.sender_offer,
+                                                  address.receiver_offer, enclosed);
 }
 
 keyspace_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds) {
