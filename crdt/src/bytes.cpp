@@ -37,6 +37,9 @@ constexpr std::uint64_t continuation_bits = high_bits >> 8;
 
 template <class Number>
 void write_fixed(byte_writer& out, Number value) {
+    if constexpr (std::endian::native == std::endian::little) {
+        return out.write_raw(std::as_bytes(std::span(&value, 1)));
+    }
     std::array<std::byte, sizeof value> bytes;
     for (std::byte& each : bytes) {
         each = static_cast<std::byte>(value);
@@ -48,6 +51,10 @@ void write_fixed(byte_writer& out, Number value) {
 template <class Number>
 [[nodiscard]] Number read_fixed(byte_reader& in) {
     Number value = 0;
+    if constexpr (std::endian::native == std::endian::little) {
+        std::memcpy(&value, in.read_raw(sizeof value).data(), sizeof value);
+        return value;
+    }
     int shift = 0;
     for (const std::byte each : in.read_raw(sizeof value)) {
         value |= static_cast<Number>(each) << shift;
@@ -187,9 +194,11 @@ std::uint32_t byte_reader::read_fixed32() {
 std::uint64_t byte_reader::read_long_varint() {
     if (std::uint64_t word = 0; has_word_varints && remaining() >= sizeof word) {
         std::memcpy(&word, data_.data() + position_, sizeof word);
-        if ((word & high_bits) == continuation_bits && word >> 56 != 0) {
-            position_ += sizeof word;
-            return gather_septets(word - continuation_bits);
+        // The number ends with the first byte whose high bit is clear. If that byte is 0, the loop below refuses it.
+        const int bits = std::countr_zero(~word & high_bits) + 1;
+        if (bits <= 64 && (word >> (bits - 8) & 0xff) != 0) {
+            position_ += static_cast<std::size_t>(bits) / 8;
+            return gather_septets(word & (~high_bits >> (64 - bits)));
         }
     }
     const std::span<const std::byte> bytes =

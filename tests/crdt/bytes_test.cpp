@@ -63,8 +63,15 @@ BOOST_AUTO_TEST_CASE(numbers_of_every_length_are_leb128) {
             }
             BOOST_TEST((encode(bits >> shift) == expected));
             BOOST_TEST(decode<std::uint64_t>(expected) == bits >> shift);
+
+            // With further bytes, the reader loads a whole word.
+            expected.insert(expected.end(), 8, static_cast<std::byte>(bits));
+            byte_reader in(std::span<const std::byte>(expected).subspan(1));
+            BOOST_TEST(in.read_varint() == bits >> shift);
+            BOOST_TEST(in.remaining() == 8U);
         }
     }
+    BOOST_TEST(says(refusal_of<std::uint64_t>({1, 129, 0, 1, 1, 1, 1, 1, 1}), "shortest"));
     BOOST_TEST(says(refusal_of<std::uint64_t>({1, 129, 128, 128, 128, 128, 128, 128, 0}), "shortest"));
 }
 
