@@ -60,8 +60,11 @@ draft_queue::held_proposal draft_queue::take(std::list<held_proposal>& from) {
 }
 
 bool draft_queue::is_ready(const consensus& core) const {
-    return !commands_.empty() && (draft_ || !needs_draft(commands_.front().offered) ||
-                                  !changes_state_after(core.log(), state_.index()));
+    // The core would refuse commands while too much is uncommitted, and accept those that are released later. A pipeline
+    // would then repeat all its commands because of the gap, and could lose the first ones again in each attempt.
+    return !commands_.empty() && core.log().uncommitted_bytes() < bytes_max_ &&
+           (draft_ || !needs_draft(commands_.front().offered) ||
+            !changes_state_after(core.log(), state_.index()));
 }
 
 void draft_queue::release(consensus& core) {
