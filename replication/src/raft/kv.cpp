@@ -6,16 +6,19 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 namespace phoenix::replication::raft {
 
 namespace {
 
 /// The only command of a kv. Its result is the revision that the key had before, and the offset of revisions unless 0.
+/// For a put that takes effect while the offset is 0, the result is empty, so that no node allocates and stores one.
+/// The key and the value point into the caller's strings, or into the entry.
 struct kv_write {
-    std::string key;
+    std::string_view key;
     /// Nullopt deletes the key.
-    std::optional<std::string> value;
+    std::optional<std::string_view> value;
     std::optional<log_index> expected;
     kv::time_to_live ttl;
     /// Unless 0, the command changes no key, and makes later revisions exceed this number.
@@ -23,7 +26,10 @@ struct kv_write {
 
     void write(crdt::byte_writer& out) const {
         out.write_string(key);
-        crdt::write_value(out, value);
+        crdt::write_value(out, value.has_value());
+        if (value) {
+            out.write_string(*value);
+        }
         crdt::write_value(out, expected ? std::optional(expected->value) : std::nullopt);
         crdt::write_value(out, ttl ? std::optional(ttl->count()) : std::nullopt);
         if (floor != 0) {
@@ -32,33 +38,48 @@ struct kv_write {
     }
 
     [[nodiscard]] static kv_write read(crdt::byte_reader& in) {
-        return {crdt::read_value<std::string>(in), crdt::read_value<std::optional<std::string>>(in),
-                std::optional<log_index>(crdt::read_value<std::optional<std::uint64_t>>(in)),
-                kv::time_to_live(crdt::read_value<std::optional<std::int64_t>>(in)),
+        const auto is_present = [&in] {
+            return in.read_varint(1, "a flag") != 0;
+        };
+        return {in.read_string(), is_present() ? std::optional(in.read_string()) : std::nullopt,
+                is_present() ? std::optional(log_index(in.read_varint())) : std::nullopt,
+                is_present() ? kv::time_to_live(crdt::read_value<std::int64_t>(in)) : std::nullopt,
                 in.remaining() > 0 ? in.read_fixed64() : 0};
     }
 
-    [[nodiscard]] bool accepts(log_index revision) const noexcept {
-        return !expected || *expected == revision;
+    [[nodiscard]] std::vector<std::byte> encode() const {
+        constexpr std::size_t numbers_bytes_max = 48;
+        crdt::byte_writer out;
+        out.reserve(numbers_bytes_max + key.size() + (value ? value->size() : 0));
+        crdt::encode(out, *this);
+        return out.take();
     }
 };
 
-[[nodiscard]] net::task<result<log_index>> write_kv(group to, kv_write write, net::nanoseconds timeout) {
-    std::vector<std::byte> data = crdt::encode(write);
-    auto sent = co_await to.propose(std::move(data), timeout);
+[[nodiscard]] net::task<result<log_index>> commit_kv(net::task<result<receipt>> proposing,
+                                                     std::optional<log_index> expected, bool has_value) {
+    auto sent = co_await std::move(proposing);
     if (!sent) {
         co_return result<log_index>(std::move(sent), kv::absent);
+    }
+    if (sent.value.reply.empty()) {
+        co_return result<log_index>::ok(sent.value.index);
     }
     crdt::byte_reader reply(sent.value.reply);
     static_cast<void>(reply.read_byte()); // crdt::bytes_version
     const log_index found(reply.read_varint());
     const std::uint64_t offset = reply.remaining() > 0 ? reply.read_varint() : 0;
-    if (!write.accepts(found)) {
-        std::string reason =
-            fmt::format("expected revision {}, found {}", write.expected->value, found.value);
+    if (expected && *expected != found) {
+        std::string reason = fmt::format("expected revision {}, found {}", expected->value, found.value);
         co_return result<log_index>(result<>::rejected(errc::conflict, std::move(reason)), found);
     }
-    co_return result<log_index>::ok(write.value ? log_index(sent.value.index.value + offset) : found);
+    co_return result<log_index>::ok(has_value ? log_index(sent.value.index.value + offset) : found);
+}
+
+/// Not a coroutine, since the caller's strings may be gone when the task starts.
+[[nodiscard]] net::task<result<log_index>> write_kv(group to, const kv_write& write,
+                                                    net::nanoseconds timeout) {
+    return commit_kv(to.propose(write.encode(), timeout), write.expected, write.value.has_value());
 }
 
 /// Returns `read()` once this node has applied all writes that were committed before the call.
@@ -76,25 +97,38 @@ void kv_machine::validate(std::span<const std::byte> data) const {
 
 std::vector<std::byte> kv_machine::apply(const command& next) {
     // A majority has validated the command. If this node cannot decode it, stopping is better than diverging.
-    auto write = crdt::decode<kv_write>(next.data);
-    const log_index found = revision(write.key);
+    const auto write = crdt::decode<kv_write>(next.data);
+    const bool is_accepted = write.floor == 0 && (!write.expected || *write.expected == revision(write.key));
+    const bool is_put = is_accepted && write.value && (!write.ttl || write.ttl->count() > 0);
+    const log_deadline deadline =
+        is_put && write.ttl ? next.time + std::min(*write.ttl, log_deadline_max) : log_deadline();
+    const log_index found = is_put ? put(write.key, *write.value, next.index, deadline) : revision(write.key);
     if (write.floor != 0) {
         revision_offset_ += write.floor - std::min(write.floor, revision_at(next.index).value);
-    } else if (write.accepts(found)) {
-        if (!write.value || (write.ttl && write.ttl->count() <= 0)) {
-            erase(write.key);
-        } else {
-            edit(write.key, revision_at(next.index)) = std::move(*write.value);
-            set_deadline(write.key,
-                         write.ttl ? next.time + std::min(*write.ttl, log_deadline_max) : log_deadline());
-        }
+    } else if (is_accepted && !is_put) {
+        erase(write.key);
+    } else if (is_put && revision_offset_ == 0) {
+        return {};
     }
-    crdt::byte_writer reply;
-    crdt::encode(reply, found.value);
+    reply_.clear();
+    crdt::encode(reply_, found.value);
     if (revision_offset_ != 0) {
-        reply.write_varint(revision_offset_);
+        reply_.write_varint(revision_offset_);
     }
-    return reply.take();
+    const std::span<const std::byte> reply = reply_.bytes();
+    return {reply.begin(), reply.end()};
+}
+
+log_index kv_machine::put(std::string_view key, std::string_view value, log_index index,
+                          log_deadline deadline) {
+    record& edited = edit_record(key, deadline);
+    // A value of another size gets new memory, so that no key keeps that of a larger value.
+    if (value.size() == edited.value.size()) {
+        value.copy(edited.value.data(), value.size());
+    } else {
+        std::string(value).swap(edited.value);
+    }
+    return std::exchange(edited.revision, revision_at(index));
 }
 
 void kv_machine::snapshot(crdt::byte_writer& out) const {
@@ -110,7 +144,7 @@ void kv_machine::restore(crdt::byte_reader& in) {
 }
 
 std::vector<std::byte> kv_machine::raise_command(log_index floor) {
-    return crdt::encode(kv_write{{}, {}, {}, {}, std::max<std::uint64_t>(floor.value, 1)});
+    return kv_write{{}, {}, {}, {}, std::max<std::uint64_t>(floor.value, 1)}.encode();
 }
 
 net::task<result<std::optional<kv::item>>> kv::get(std::string key, net::nanoseconds timeout) const {
@@ -137,18 +171,18 @@ net::task<result<std::vector<kv::item>>> kv::list(std::string prefix, std::size_
 
 net::task<result<log_index>> kv::put(std::string_view key, std::string_view value, time_to_live ttl,
                                      net::nanoseconds timeout) {
-    return write_kv(group_, {std::string(key), std::string(value), std::nullopt, ttl}, timeout);
+    return write_kv(group_, {key, value, std::nullopt, ttl}, timeout);
 }
 
 net::task<result<log_index>> kv::compare_and_set(std::string_view key, log_index expected,
                                                  std::string_view value, time_to_live ttl,
                                                  net::nanoseconds timeout) {
-    return write_kv(group_, {std::string(key), std::string(value), expected, ttl}, timeout);
+    return write_kv(group_, {key, value, expected, ttl}, timeout);
 }
 
 net::task<result<log_index>> kv::erase(std::string_view key, std::optional<log_index> expected,
                                        net::nanoseconds timeout) {
-    return write_kv(group_, {std::string(key), std::nullopt, expected, std::nullopt}, timeout);
+    return write_kv(group_, {key, std::nullopt, expected, std::nullopt}, timeout);
 }
 
 } // namespace phoenix::replication::raft

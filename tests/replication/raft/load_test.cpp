@@ -3,6 +3,7 @@
 #include <phoenix/net/sleep.hpp>
 
 #include "../from_environment.hpp"
+#include "../telemetry/scrape.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -101,7 +102,51 @@ net::task<> next_briefly(raft::pipeline* commands) {
     [[maybe_unused]] const auto found = co_await net::with_deadline(commands->next(), 50us);
 }
 
+[[nodiscard]] double raft_frames_of(service_lab& here, node_id id) {
+    return replication::testing::scrape(*here[id]).value("phoenix_protocol_frames_total",
+                                                         {{"direction", "out"}, {"protocol", "raft"}});
+}
+
 } // namespace
+
+// --- Announcing commits.
+
+BOOST_AUTO_TEST_CASE(the_next_command_of_a_caller_takes_the_commit_index_along) {
+    for (const bool has_disks : {false, true}) {
+        for (const bool is_tick_due : {false, true}) {
+            service_lab here({.has_disks = has_disks, .latency = 2ms});
+            here.write(1, "tea");
+            if (is_tick_due) {
+                // The node's tick is then ahead of the caller that the entry wakes.
+                here.state(1).on_apply = [&here] {
+                    here.process(1).forger->send(
+                        2, codec::frame::of(codec::first_application_kind, codec::lane::control, {}));
+                };
+            }
+            const double before = raft_frames_of(here, 1);
+            BOOST_TEST(count_of(here.await(1, push_numbers(here.group(1), {.in_flight = 1})), outcome::ok) ==
+                       100);
+            // One frame to each follower for each command, and some heartbeats.
+            BOOST_TEST(raft_frames_of(here, 1) - before < 250);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(followers_learn_of_a_commit_at_once_if_no_command_follows) {
+    service_lab here({.has_disks = false, .latency = 1ms});
+    here.write(1, "tea");
+    raft::pipeline unawaited = here.group(1).pipeline();
+    for (std::size_t count = 2; count < 12; ++count) {
+        if (count % 2 == 0) {
+            here.offer(1, "milk");
+        } else {
+            unawaited.push(bytes_of("milk"));
+        }
+        here.world.run_for(5ms);
+        BOOST_TEST(here.state(2).list.size() == count);
+        BOOST_TEST(here.state(3).list.size() == count);
+    }
+}
 
 // --- Slow state machines.
 
@@ -310,6 +355,7 @@ BOOST_AUTO_TEST_CASE(pipelines_keep_their_order_under_random_faults_and_overload
             here.world.run_for(1ms * (random() % 300));
         }
         here.await([&] { return results[0] && results[1]; }, 15s);
+        BOOST_TEST(here.status(1).last.value < 20'000U); // repetitions do not feed themselves
         here.world.run_for(3s);
         here.write(1, "tea");
         here.written = here.state(1).all();

@@ -508,8 +508,7 @@ void consensus::tick(net::monotonic_time now, output& out) {
         campaign(now);
     }
     flush_leader(now);
-    out.clear();
-    std::swap(out, out_.out);
+    out.take(out_.out);
     // The vote and the entries share one write, so that no crash leaves an entry on disk without its term.
     if (out_.has_unwritten() || log_.has_unwritten()) {
         out.write = ++write_;
@@ -526,9 +525,13 @@ void consensus::tick(net::monotonic_time now, output& out) {
         std::ranges::move(out.messages_after, std::back_inserter(out.messages));
         out.messages_after.clear();
     }
-    constexpr std::size_t apply_bytes = 1024UL * 1024;
-    out.applicable = log_.take_applicable(apply_bytes);
+    out.applicable = take_applicable();
     check();
+}
+
+index_range consensus::take_applicable() noexcept {
+    constexpr std::size_t apply_bytes = 1024UL * 1024;
+    return log_.take_applicable(apply_bytes);
 }
 
 void consensus::check() const noexcept {

@@ -139,6 +139,9 @@ public:
     /// Handles timeouts, and replaces `out` with the work that is due.
     void tick(net::monotonic_time now, output& out);
 
+    /// Returns entries to apply ahead of the next tick(), whose output::applicable then continues after them.
+    [[nodiscard]] index_range take_applicable() noexcept;
+
     /// The time of the next timeout.
     [[nodiscard]] net::monotonic_time next_tick() const noexcept;
 

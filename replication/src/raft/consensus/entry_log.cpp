@@ -1,14 +1,13 @@
 #include "raft/consensus/entry_log.hpp"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <utility>
 
 namespace phoenix::replication::raft {
 
 entry_log::entry_log(snapshot_point snapshot, std::vector<entry> entries, log_index once_committed)
-    : base_(snapshot.index), base_term_(snapshot.term), snapshot_(std::move(snapshot)) {
+    : base_(snapshot.index), last_(base_), base_term_(snapshot.term), snapshot_(std::move(snapshot)) {
     configurations_.push_back({snapshot_.index, snapshot_.members});
     // The commit index need not survive a restart (Ongaro, section 3.8): it comes from the next leader. The recorded
     // one only protects its entries from being overwritten.
@@ -65,14 +64,13 @@ log_index entry_log::last_within(log_index from, term limit) const noexcept {
 std::vector<entry> entry_log::copy(const index_range& range) const {
     PHOENIX_ASSERT(base_ < range.first && range.last <= last(), "the entries are in memory", base_.value,
                    range.first.value, range.last.value, last().value);
-    const auto position_after = [this](log_index index) {
-        return entries_.begin() + static_cast<std::ptrdiff_t>(index.value - base_.value);
-    };
     std::vector<entry> copies;
     if (!range.empty()) {
         copies.reserve(range.last.value - range.first.value + 1);
-        std::transform(position_after(range.first.previous()), position_after(range.last),
-                       std::back_inserter(copies), std::mem_fn(&stored_entry::value));
+        auto next = entries_.begin() + static_cast<std::ptrdiff_t>(range.first.value - base_.value - 1);
+        for (log_index index = range.first; index <= range.last; index = index.next(), ++next) {
+            copies.push_back(next->value);
+        }
     }
     return copies;
 }
@@ -95,6 +93,7 @@ log_index entry_log::append(entry added) {
                    last_term().value);
     const std::size_t cost = added.cost();
     const entry& stored = entries_.emplace_back(stored_entry{std::move(added), last_cost_ + cost}).value;
+    last_ = last_.next();
     last_cost_ += cost;
     uncommitted_bytes_ += cost;
     // A configuration is active before it is committed (Ongaro, section 4.1). Otherwise, its commit would not tell the
@@ -109,7 +108,7 @@ void entry_log::truncate(log_index from) {
     PHOENIX_ASSERT(from > ever_committed(), "a committed entry is never removed", from.value,
                    committed_.value, once_committed_.value);
     uncommitted_bytes_ -= cost({from, last()});
-    while (last() >= from) {
+    for (; last_ >= from; last_ = last_.previous()) {
         entries_.pop_back();
     }
     last_cost_ = cost_until(last());
@@ -206,6 +205,7 @@ void entry_log::install(snapshot_point point) {
                                 : static_cast<std::ptrdiff_t>(entries_.size());
     base_cost_ = continues ? cost_until(point.index) : last_cost_;
     entries_.erase(entries_.begin(), entries_.begin() + gone);
+    last_ = log_index(point.index.value + entries_.size());
     std::erase_if(configurations_,
                   [&](const placed_configuration& each) { return !continues || each.index <= point.index; });
     configurations_.insert(configurations_.begin(), {point.index, point.members});
@@ -236,6 +236,8 @@ const configuration& entry_log::members_at(log_index index) const noexcept {
 }
 
 void entry_log::check() const noexcept {
+    PHOENIX_ASSERT(last_.value == base_.value + entries_.size(), "the log has no gap", base_.value,
+                   last_.value, entries_.size());
     PHOENIX_ASSERT(applied_ <= committed_ && committed_ <= last(), "applied <= committed <= last",
                    applied_.value, committed_.value, last().value);
     PHOENIX_ASSERT(durable_ <= written_ && written_ <= last(), "durable <= written <= last", durable_.value,

@@ -61,7 +61,7 @@ public:
     /// The index before the first entry in memory. Its entry is gone, but its term is known.
     [[nodiscard]] log_index base() const noexcept { return base_; }
 
-    [[nodiscard]] log_index last() const noexcept { return log_index(base_.value + entries_.size()); }
+    [[nodiscard]] log_index last() const noexcept { return last_; }
 
     [[nodiscard]] term last_term() const noexcept {
         return entries_.empty() ? base_term_ : entries_.back().value.term;
@@ -75,7 +75,7 @@ public:
     [[nodiscard]] const entry& at(log_index index) const noexcept {
         PHOENIX_ASSERT(base_ < index && index <= last(), "the entry is in memory", base_.value, index.value,
                        last().value);
-        return entries_[index.value - base_.value - 1].value;
+        return stored_at(index).value;
     }
 
     /// Returns copies of entries that are in memory.
@@ -195,8 +195,12 @@ private:
         log_index last;
     };
 
+    [[nodiscard]] const stored_entry& stored_at(log_index index) const noexcept {
+        return index == last_ ? entries_.back() : entries_[index.value - base_.value - 1];
+    }
+
     [[nodiscard]] std::uint64_t cost_until(log_index index) const noexcept {
-        return index == base_ ? base_cost_ : entries_[index.value - base_.value - 1].cost_until;
+        return index == base_ ? base_cost_ : stored_at(index).cost_until;
     }
 
     /// Forgets that entries after `end` were written.
@@ -204,6 +208,8 @@ private:
     void check() const noexcept;
 
     log_index base_;
+    /// `base_` plus the size of `entries_`, which a deque is slow to compute.
+    log_index last_;
     term base_term_;
     std::uint64_t base_cost_ = 0;
     std::uint64_t last_cost_ = 0;

@@ -36,12 +36,9 @@ void check_append(const append_request& request, term leader_term) {
 
 } // namespace
 
-void expect_between(std::string_view name, std::uint64_t least, std::uint64_t most, std::uint64_t found) {
-    if (found < least || found > most) [[unlikely]] {
-        const std::string range = least == most ? " of " : fmt::format(" from {} to ", least);
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected {}{}{}, found {}", name, range, most, found));
-    }
+void refuse_number(std::string_view name, std::uint64_t least, std::uint64_t most, std::uint64_t found) {
+    const std::string range = least == most ? " of " : fmt::format(" from {} to ", least);
+    throw_error(errc::protocol_violation, fmt::format("expected {}{}{}, found {}", name, range, most, found));
 }
 
 void check_entry(const entry& next, term previous_term,

@@ -21,8 +21,16 @@ inline constexpr std::uint64_t term_lead_max = std::uint64_t{1} << 47;
 /// put the group out of reach of its absent and future members.
 inline constexpr std::uint64_t term_step_max = std::uint64_t{1} << 36;
 
+[[noreturn, gnu::cold, gnu::noinline]] void refuse_number(std::string_view name, std::uint64_t least,
+                                                          std::uint64_t most, std::uint64_t found);
+
 /// Checks that `least <= found <= most`. `name` is a phrase such as "a term".
-void expect_between(std::string_view name, std::uint64_t least, std::uint64_t most, std::uint64_t found);
+[[gnu::always_inline]] inline void expect_between(std::string_view name, std::uint64_t least,
+                                                  std::uint64_t most, std::uint64_t found) {
+    if (found < least || found > most) [[unlikely]] {
+        refuse_number(name, least, most, found);
+    }
+}
 
 /// Checks an entry, given the term and the time of its predecessor, and the highest term that its source has seen.
 void check_entry(const entry& next, term previous_term,

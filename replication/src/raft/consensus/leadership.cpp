@@ -180,6 +180,9 @@ void leadership::lost(net::monotonic_time now, const member_id& peer) {
 }
 
 void leadership::update_commit(net::monotonic_time now) {
+    if (log_.committed() == log_.last()) {
+        return;
+    }
     // The leader sends entries while it writes them (Ongaro, section 10.2.1), so its own copy counts only once it is
     // durable. Otherwise, its crash could leave a committed entry on a minority.
     const log_index agreed(log_.members().reached([&](const member_id& id) {
@@ -360,12 +363,13 @@ void leadership::tell_if_removed(net::monotonic_time now, const member_id& peer)
     if (peer.node != out_.self().node && find(peer) == nullptr) {
         wake(now);
         peers_.emplace_back(peer, log_.last().next()).heard_at = now;
+        may_have_former_peers_ = true;
     }
 }
 
 void leadership::drop_former_peers(net::monotonic_time now) {
     // A member that has removed itself waits for the commit. So it is kept until then, even if it is slow.
-    if (log_.committed() < log_.members_since()) {
+    if (!may_have_former_peers_ || log_.committed() < log_.members_since()) {
         return;
     }
     for (replica_progress& each : peers_) {
@@ -380,6 +384,8 @@ void leadership::drop_former_peers(net::monotonic_time now) {
                (is_informed || each.kept_until <= now || is_silent(each, now) ||
                 each.state() == replication_state::unreliable);
     });
+    may_have_former_peers_ = std::ranges::any_of(
+        peers_, [&](const replica_progress& each) { return !log_.members().has(each.id); });
 }
 
 bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept {
@@ -393,6 +399,7 @@ void leadership::append(const configuration& members, net::monotonic_time now) {
                    log_.committed().value, first_.value, log_.members_since().value);
     append(entry_kind::configuration, members.encoded(), now);
     add_peers(log_.last());
+    may_have_former_peers_ = true;
 }
 
 std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,

@@ -132,6 +132,8 @@ private:
     const log_index first_;
 
     std::vector<replica_progress> peers_;
+    /// If false, all of `peers_` are members.
+    bool may_have_former_peers_ = false;
     read_rounds rounds_;
     net::monotonic_time heartbeat_due_;
     net::monotonic_time worked_at_;

@@ -48,11 +48,13 @@ public:
     }
 
     /// Sends a message in the current term. `waits` is true if it depends on entries that are not durable yet.
-    void send(const member_id& to, decltype(message::body) body, bool waits = false) {
+    template <class Body>
+    void send(const member_id& to, Body body, bool waits = false) {
         send_in(vote_.term, to, std::move(body), waits);
     }
 
-    void send_in(term named, const member_id& to, decltype(message::body) body, bool waits = false) {
+    template <class Body>
+    void send_in(term named, const member_id& to, Body body, bool waits = false) {
         // Every message names the term, so every message waits for it. A member that answered first and then crashed
         // would return with its old term and vote, and could help to elect two leaders (Ongaro, section 3.8).
         auto& queue = waits || !is_durable() ? out.messages_after : out.messages;

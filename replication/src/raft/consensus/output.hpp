@@ -58,17 +58,24 @@ struct output {
     /// replaced.
     std::vector<member_id> unreliable;
 
-    void clear() noexcept {
-        messages.clear();
+    /// Moves the messages and the answers of `from` here, and clears all else. Both objects keep memory for their lists.
+    void take(output& from) noexcept {
+        const auto take_list = [](auto& to, auto& list) {
+            to.clear();
+            if (!list.empty()) {
+                to.swap(list);
+            }
+        };
+        take_list(messages, from.messages);
         write = 0;
         vote.reset();
         unwritten = {};
-        messages_after.clear();
+        take_list(messages_after, from.messages_after);
         applicable = {};
-        reads.clear();
-        refused.clear();
-        snapshots.clear();
-        unreliable.clear();
+        take_list(reads, from.reads);
+        take_list(refused, from.refused);
+        take_list(snapshots, from.snapshots);
+        take_list(unreliable, from.unreliable);
     }
 
     [[nodiscard]] bool empty() const noexcept {

@@ -56,15 +56,19 @@ void write_id(crdt::byte_writer& out, const operation_id& id) {
 
 } // namespace
 
-std::vector<std::byte> operation::encode() const {
-    crdt::byte_writer out;
-    out.reserve(32 + data.size());
+void operation::write_head(crdt::byte_writer& out) const {
     write_id(out, id);
     out.write_varint(settled_before);
     if (predecessor != 0) {
         out.write_varint(predecessor);
         out.write_varint(attempt);
     }
+}
+
+std::vector<std::byte> operation::encode() const {
+    crdt::byte_writer out;
+    out.reserve(32 + data.size());
+    write_head(out);
     out.write_raw(data);
     return out.take();
 }
@@ -79,6 +83,18 @@ operation operation::decode(entry_kind kind, std::span<const std::byte> from) {
     }
     made.data = in.read_raw(in.remaining());
     return made;
+}
+
+result<receipt> operation_effect::to_result() const {
+    receipt found{index, {reply.begin(), reply.end()}, id};
+    if (what == kind::executed) {
+        return result<receipt>::ok(std::move(found));
+    }
+    return {what == kind::expired
+                ? result<>::unknown(errc::outcome_expired, "the session has ended")
+                : result<>::rejected(errc::interrupted,
+                                     "it was settled by another process before it was applied"),
+            std::move(found)};
 }
 
 std::vector<std::byte> encode_fence(const operation_id& settled, bool is_kept) {
@@ -117,7 +133,7 @@ result<receipt> decode_verdict(const operation_id& settled, std::span<const std:
     return result<receipt>::ok(std::move(found));
 }
 
-std::optional<result<receipt>> applied_state::apply(log_index index, const entry& next) {
+std::optional<operation_effect> applied_state::apply(log_index index, const entry& next) {
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
     const bool is_known_kind = next.kind <= entry_kind::configuration ||
@@ -141,7 +157,7 @@ std::optional<result<receipt>> applied_state::apply(log_index index, const entry
     }
 }
 
-std::optional<result<receipt>> applied_state::execute(const entry& next) {
+std::optional<operation_effect> applied_state::execute(const entry& next) {
     if (next.kind == version_entry) {
         set_version(std::max<std::uint64_t>(version_, crdt::byte_reader(next.data.bytes()).read_varint()));
     } else if (next.kind >= first_group_kind && version_ < versions_.oldest) [[unlikely]] {
@@ -194,8 +210,8 @@ bool applied_state::session::can_follow(std::uint64_t predecessor) const noexcep
         return true;
     }
     // A fence for the predecessor is not enough, since the commands before that one could still be applied.
-    const auto found = results.find(predecessor);
-    return found != results.end() && found->second.index != log_index();
+    const stored_result* const found = results.find(predecessor);
+    return found != nullptr && found->index != log_index();
 }
 
 bool applied_state::will_execute(const operation& next, session_forecast& ahead) const {
@@ -208,50 +224,37 @@ bool applied_state::will_execute(const operation& next, session_forecast& ahead)
     ahead.executed.erase(ahead.executed.begin(), ahead.executed.lower_bound(ahead.settled_before));
     const bool can_follow = next.predecessor < ahead.settled_before || in.can_follow(next.predecessor) ||
                             ahead.executed.contains(next.predecessor);
-    return can_follow && next.id.number >= ahead.settled_before && !in.results.contains(next.id.number) &&
-           ahead.executed.insert(next.id.number).second;
+    return can_follow && next.id.number >= ahead.settled_before &&
+           in.results.find(next.id.number) == nullptr && ahead.executed.insert(next.id.number).second;
 }
 
-std::optional<result<receipt>> applied_state::apply(const entry& next, const operation& from) {
-    receipt found{.id = from.id};
+std::optional<operation_effect> applied_state::apply(const entry& next, const operation& from) {
+    using kind = operation_effect::kind;
     const auto owner = sessions_.find(from.id.session);
     // An unknown session is not begun here. It may have been evicted with the result of this very operation, which
     // would then be applied twice (Ongaro, section 6.3).
     if (owner == sessions_.end()) {
-        return result<receipt>(result<>::unknown(errc::outcome_expired, "the session has ended"),
-                               std::move(found));
+        return operation_effect{kind::expired, from.id};
     }
     session& in = owner->second;
     in.used = index_;
     in.settled_before = std::max(in.settled_before, from.settled_before);
-    in.results.erase(in.results.begin(), in.results.lower_bound(in.settled_before));
+    in.results.forget_before(in.settled_before);
     // A late copy of an operation whose result is forgotten. Without this check, it would look like a new one.
     if (from.id.number < in.settled_before) {
         return std::nullopt;
     }
-    if (!in.can_follow(from.predecessor) && !in.results.contains(from.id.number)) {
-        return result<receipt>(result<>::rejected(errc::queued, {}), std::move(found));
-    }
-    const auto [index, is_new] = in.results.try_emplace(from.id.number);
-    stored_result& stored = index->second;
-    if (is_new) {
-        stored.index = index_;
-        try {
-            stored.bytes =
-                next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
-        } catch (...) {
-            in.results.erase(index);
-            throw;
+    const stored_result* stored = in.results.find(from.id.number);
+    if (stored == nullptr) {
+        if (!in.can_follow(from.predecessor)) {
+            return operation_effect{kind::early, from.id, from.attempt};
         }
+        stored = &in.results.add(from.id.number, {index_, next.kind == fence_entry
+                                                              ? settle(from.data)
+                                                              : machine_.apply({index_, time_, from.data})});
     }
-    found.index = stored.index;
-    found.reply = stored.bytes;
-    if (stored.index == log_index()) {
-        return result<receipt>(
-            result<>::rejected(errc::interrupted, "it was settled by another process before it was applied"),
-            std::move(found));
-    }
-    return result<receipt>::ok(std::move(found));
+    return operation_effect{stored->index != log_index() ? kind::executed : kind::prevented, from.id,
+                            from.attempt, stored->index, stored->bytes};
 }
 
 std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
@@ -260,13 +263,8 @@ std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
     const auto owner = sessions_.find(which.session);
     const stored_result* found = before != settled_.end() ? &before->second.result : nullptr;
     if (found == nullptr && owner != sessions_.end() && which.number >= owner->second.settled_before) {
-        const auto result = owner->second.results.find(which.number);
-        if (result != owner->second.results.end()) {
-            found = &result->second;
-        } else {
-            // From now on, a late copy of the operation finds this result, and is not applied.
-            found = &owner->second.results.try_emplace(which.number).first->second;
-        }
+        // If there is no result yet, a late copy of the operation now finds this empty one, and is not applied.
+        found = &owner->second.results.add(which.number, {});
     }
     if (found == nullptr) {
         return encode_verdict(verdict::expired, {}, {});
@@ -380,10 +378,10 @@ void applied_state::write(crdt::byte_writer& out) const {
         out.write_varint(each.settled_before);
         out.write_varint(each.used.value);
         out.write_varint(each.results.size());
-        for (const auto& [number, result] : each.results) {
+        each.results.for_each([&out](std::uint64_t number, const stored_result& result) {
             out.write_varint(number);
             write_result(out, result.index, result.bytes);
-        }
+        });
     }
     out.write_varint(settled_.size());
     for (const auto& [id, each] : settled_) {
@@ -414,9 +412,9 @@ void applied_state::read(crdt::byte_reader& in) {
         made.settled_before = in.read_varint();
         made.used = log_index(in.read_varint());
         for (std::size_t results = in.read_count(result_bytes_min, "results"); results > 0; --results) {
-            stored_result& result = made.results[in.read_varint()];
-            result.index = log_index(in.read_varint());
-            result.bytes = read_bytes(in);
+            const std::uint64_t number = in.read_varint();
+            const log_index index(in.read_varint());
+            made.results.add(number, {index, read_bytes(in)});
         }
     }
     for (std::size_t left = in.read_count(session_bytes_min, "verdicts"); left > 0; --left) {

@@ -13,6 +13,8 @@
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
+#include "raft/group/session_results.hpp"
+
 #include <array>
 #include <chrono>
 #include <cstddef>
@@ -63,10 +65,35 @@ struct operation {
     /// Only with a predecessor: the number of times that the process had proposed all of its operations again.
     std::uint64_t attempt = 0;
 
+    /// Writes all but `data`, which must follow.
+    void write_head(crdt::byte_writer& out) const;
+
     [[nodiscard]] std::vector<std::byte> encode() const;
 
     /// The result points into `from`. Throws crdt::decode_error.
     [[nodiscard]] static operation decode(entry_kind kind, std::span<const std::byte> from);
+};
+
+/// The effect of an entry on its operation. Only the process that waits for the operation makes a result from it.
+struct operation_effect {
+    enum class kind : std::uint8_t {
+        executed,  ///< by this entry, or by an earlier copy
+        prevented, ///< by a fence
+        expired,   ///< the session has ended
+        early,     ///< the command has overtaken its predecessor, and has no effect
+    };
+
+    kind what;
+    operation_id id;
+    /// See operation::attempt.
+    std::uint64_t attempt = 0;
+    /// The entry that has executed the operation, or 0.
+    log_index index = {};
+    /// Valid until the state changes.
+    std::span<const std::byte> reply = {};
+
+    /// Precondition: the command is not early.
+    [[nodiscard]] result<receipt> to_result() const;
 };
 
 /// Returns the data of a fence for this operation. If `is_kept`, the group remembers the verdict for later fences.
@@ -93,11 +120,10 @@ public:
     applied_state& operator=(const applied_state&) = delete;
     ~applied_state();
 
-    /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
+    /// Applies an entry. Returns the effect on its operation; nullopt if the entry belongs to no operation, or if the
     /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
-    /// any exception, index() is unchanged, and the entry's operation has no result. A command that has overtaken its
-    /// predecessor has no effect, and yields errc::queued.
-    std::optional<result<receipt>> apply(log_index index, const entry& next);
+    /// any exception, index() is unchanged, and the entry's operation has no result.
+    std::optional<operation_effect> apply(log_index index, const entry& next);
 
     /// Returns true if apply() will pass a command to the state machine, and adds the command to `ahead`. Precondition:
     /// `ahead` covers the earlier commands of its session, and all other entries that affect sessions are applied.
@@ -142,12 +168,6 @@ public:
 private:
     class open_snapshot;
 
-    struct stored_result {
-        /// 0 if a fence has prevented the operation.
-        log_index index;
-        std::vector<std::byte> bytes;
-    };
-
     struct kept_verdict {
         /// The index of the fence.
         log_index settled;
@@ -158,7 +178,7 @@ private:
         std::uint64_t settled_before = 1;
         /// The index of the last entry of this session.
         log_index used;
-        std::map<std::uint64_t, stored_result> results;
+        session_results results;
 
         /// True if a command with this predecessor can be applied.
         [[nodiscard]] bool can_follow(std::uint64_t predecessor) const noexcept;
@@ -169,8 +189,8 @@ private:
     void begin_session(std::uint64_t id);
     /// Throws errc::unsupported_format if the machine lacks this version.
     void set_version(std::uint64_t version);
-    [[nodiscard]] std::optional<result<receipt>> execute(const entry& next);
-    [[nodiscard]] std::optional<result<receipt>> apply(const entry& next, const operation& from);
+    [[nodiscard]] std::optional<operation_effect> execute(const entry& next);
+    [[nodiscard]] std::optional<operation_effect> apply(const entry& next, const operation& from);
     /// Settles an operation, and returns the encoded verdict.
     [[nodiscard]] std::vector<std::byte> settle(std::span<const std::byte> fence);
     void keep(const operation_id& which, kept_verdict verdict);

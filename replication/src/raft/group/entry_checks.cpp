@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <exception>
+#include <optional>
 #include <tuple>
 
 namespace phoenix::replication::raft {
@@ -29,14 +30,20 @@ void check_operation(entry_kind kind, const operation& found) {
     }
 }
 
-/// Checks the data of any entry other than a configuration.
-void check_layout(entry_kind kind, std::span<const std::byte> data, log_index index) {
+/// Checks the data of any entry other than a configuration. Returns the user's command, if the entry has one.
+std::optional<std::span<const std::byte>> check_layout(entry_kind kind, std::span<const std::byte> data,
+                                                       log_index index) {
     if (is_command(kind) || kind == fence_entry) {
-        check_operation(kind, operation::decode(kind, data));
+        const operation found = operation::decode(kind, data);
+        check_operation(kind, found);
+        if (is_command(kind)) {
+            return found.data;
+        }
     } else if (kind == begin_session_entry || kind == end_session_entry) {
         expect_between("a session id with a size", sizeof(std::uint64_t), sizeof(std::uint64_t), data.size());
     } else if (kind == preamble_entry) {
         expect_between("a command with a size", 0, command_bytes_max, data.size());
+        return data;
     } else if (kind == time_entry || kind == save_entry) {
         expect_between("an entry with a size", 0, 0, data.size());
     } else if (kind == state_report_entry) {
@@ -54,6 +61,7 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}",
                                                           static_cast<unsigned>(kind)));
     }
+    return std::nullopt;
 }
 
 } // namespace
@@ -96,17 +104,16 @@ void check_entries(const append_request& request, const state_machine& machine, 
         previous_term = each.term;
 
         const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
+        std::optional<std::span<const std::byte>> command;
         if (each.kind == entry_kind::configuration) {
             expect_between("a cluster id", cluster_id, cluster_id,
                            configuration::decode(each.data).cluster_id);
         } else if (!is_of_later_release) {
-            check_layout(each.kind, each.data.bytes(), index);
+            command = check_layout(each.kind, each.data.bytes(), index);
         }
         // A stricter release must still be able to catch up with the commands that earlier ones have committed.
-        if ((is_command(each.kind) || each.kind == preamble_entry) && index > request.committed) {
-            const std::span<const std::byte> data = each.data.bytes();
-            const std::string defect =
-                find_defect(machine, is_command(each.kind) ? operation::decode(each.kind, data).data : data);
+        if (command && index > request.committed) {
+            const std::string defect = find_defect(machine, *command);
             if (!defect.empty()) {
                 throw_error(errc::protocol_violation, fmt::format("entry {}: {}", index.value, defect));
             }

@@ -204,6 +204,9 @@ void group_driver::repeat_doubts(node_id node) {
 
 net::monotonic_time group_driver::run() {
     const net::monotonic_time now = group_.context().loop.now();
+    if (group_.yield_to_callers()) {
+        return now; // a caller that continues asks for an earlier run
+    }
     finish_writes();
     recover_if_separated(group_);
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
@@ -213,11 +216,16 @@ net::monotonic_time group_driver::run() {
         replacement_due_ =
             net::later(now, is_replacing ? options.heartbeat_interval() / 4 : options.heartbeat_interval());
     }
+    const entry_log& log = group_.core().log();
+    log_index committed = log.committed();
     perform(group_.tick());
-    // Without a directory, each write is durable at once, and may lead to more work.
+    // Without a directory, each write is durable at once. That leads to more work if entries can now be committed or
+    // applied.
     for (int round = 0; round < 8 && log_ == nullptr && !writes_.empty(); ++round) {
         finish_writes();
-        perform(group_.tick());
+        if (std::exchange(committed, log.committed()) != log.committed() || log.applied() < log.committed()) {
+            perform(group_.tick());
+        }
     }
     store_.save_if_due();
     receiver_.drop_if_obsolete();
@@ -225,7 +233,7 @@ net::monotonic_time group_driver::run() {
     look_for_routes(now);
     if (now >= record_due_) {
         record_commit();
-    } else if (log_ != nullptr && group_.core().log().applied() > recorded_commit_) {
+    } else if (log_ != nullptr && log.applied() > recorded_commit_) {
         record_due_ = std::min(record_due_, net::later(now, group_.context().options.group.election_timeout));
     }
     const bool has_finished_writes =
@@ -282,7 +290,9 @@ void group_driver::finish_writes() {
 }
 
 void group_driver::send(std::vector<message>& messages) {
-    group_.context().links.send(group_.id(), group_.core().log().members().cluster_id, messages);
+    if (!messages.empty()) {
+        group_.context().links.send(group_.id(), group_.core().log().members().cluster_id, messages);
+    }
 }
 
 // --- Bootstrapping.

@@ -31,8 +31,8 @@ public:
 
     [[nodiscard]] hosted_group& group() const noexcept { return group_; }
 
-    /// Handles a message. `cluster_id` is the sender's `configuration::cluster_id`. Throws std::system_error if no
-    /// correct node can have sent the message.
+    /// Handles a message. A call of run() must follow. `cluster_id` is the sender's `configuration::cluster_id`. Throws
+    /// std::system_error if no correct node can have sent the message.
     void receive(const message& received, std::uint64_t cluster_id);
 
     void receive(node_id node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }

@@ -113,8 +113,12 @@ void group_runner::start_new_groups() {
     for (const auto& [id, each] : opened_) {
         if (groups_.try_emplace(id, each.get()).second) {
             each->promised = promises_[id];
-            slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, *tasks_, incoming_[id],
-                                      [this, group = id] { schedule(group); });
+            slot& own = slots_[id];
+            own.driver.emplace(*each, log_ ? &*log_ : nullptr, *tasks_, incoming_[id], [this, &own] {
+                if (schedule(own)) {
+                    context_.request_tick();
+                }
+            });
         }
     }
 }
@@ -266,6 +270,8 @@ void group_runner::receive(node_id node, const codec::raft_steps& all) {
             const message next = reader.next(node, context_.self.node);
             // Steps of the node's previous member can follow the greeting of the new one.
             if (to != nullptr && (greeting == nullptr || greeting->disk == each.from_disk)) {
+                // No tick is requested yet, since it would run ahead of the callers that the message wakes.
+                schedule(slots_.at(each.group));
                 to->receive(next, each.cluster_id);
             }
         } catch (const std::system_error& e) {
@@ -301,42 +307,47 @@ void group_runner::receive(node_id node, const codec::raft_snapshot_ack& ack) {
 
 // --- Work.
 
-void group_runner::schedule(std::uint64_t group) {
-    if (!std::exchange(slots_.at(group).is_scheduled, true)) {
-        scheduled_.push_back(group);
-        context_.request_tick();
+bool group_runner::schedule(slot& which) {
+    if (which.is_scheduled) {
+        return false;
     }
+    scheduled_.push_back(&which);
+    which.is_scheduled = true;
+    return true;
 }
 
 void group_runner::tick(net::monotonic_time now) {
     if (groups_.size() < opened_.size() && !is_stopping()) {
         start_new_groups();
     }
-    const auto take = [this](std::uint64_t group) {
-        if (!std::exchange(slots_.at(group).is_scheduled, true)) {
-            scheduled_.push_back(group);
-        }
-    };
     for (auto next = timers_.begin(); next != timers_.end() && next->first <= now; ++next) {
-        take(next->second);
+        schedule(slots_.at(next->second));
     }
     for (auto next = writers_.begin(); next != writers_.end() && next->first <= log_->durable(); ++next) {
-        take(next->second);
+        schedule(slots_.at(next->second));
     }
-    for (const std::uint64_t each : std::exchange(scheduled_, {})) {
+    running_.clear();
+    running_.swap(scheduled_);
+    for (slot* const each : running_) {
         // A group's write can make the shared log fail, which stops all groups. So check before each group.
         if (is_running_) {
-            run_group(each);
+            run_group(*each);
         }
     }
 }
 
-void group_runner::run_group(std::uint64_t group) {
-    slot& own = slots_.at(group);
-    own.is_scheduled = false;
-    move_in(timers_, group, own.due, own.driver->run(), net::no_deadline);
-    move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
+void group_runner::run_group(slot& own) {
     hosted_group& hosted = own.driver->group();
+    const std::uint64_t group = hosted.id();
+    own.is_scheduled = false;
+    const net::monotonic_time due = own.driver->run();
+    // Each message of the leader postpones a follower's timeout. The timer follows only once it is less than half as far
+    // away, since an early run does no harm.
+    const net::monotonic_time now = context_.loop.now();
+    if (due < own.due || own.due <= now || own.due - now < due - own.due) {
+        move_in(timers_, group, own.due, due, net::no_deadline);
+    }
+    move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
     if (!hosted.doubt.empty() && doubt_.empty()) {
         // Until this node rejoins as a new member, clients must not read a state that is known to be wrong.
         hosted.stop_applying(hosted.doubt);

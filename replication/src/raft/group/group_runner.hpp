@@ -47,7 +47,7 @@ public:
 
     void receive(node_id node, const codec::raft_hello& greeting);
     void receive(node_id node, const codec::raft_survey& received);
-    /// Throws errc::protocol_violation.
+    /// A call of tick() must follow. Throws errc::protocol_violation.
     void receive(node_id node, const codec::raft_steps& all);
     void receive(node_id node, codec::raft_snapshot part);
     void receive(node_id node, const codec::raft_snapshot_ack& ack);
@@ -80,8 +80,9 @@ private:
 
     /// Returns null if the group is not open here, or if this member's disk id is not `to_disk`.
     [[nodiscard]] group_driver* find(std::uint64_t group, std::uint64_t to_disk) noexcept;
-    void schedule(std::uint64_t group);
-    void run_group(std::uint64_t group);
+    /// Runs the group in the next tick. Returns false if it is scheduled already.
+    bool schedule(slot& which);
+    void run_group(slot& own);
 
     /// Ends run(), so that this node joins its groups as a new member. Does nothing and returns false if one of the
     /// groups, open or not, would have no quorum without this member.
@@ -101,7 +102,9 @@ private:
 
     std::map<std::uint64_t, slot> slots_;
     /// Groups to run in the next tick.
-    std::vector<std::uint64_t> scheduled_;
+    std::vector<slot*> scheduled_;
+    /// The groups of the present tick. Kept between the ticks only to reuse its memory.
+    std::vector<slot*> running_;
     /// Groups sorted by their next timeout (`timers_`), and by the log record that they wait for (`writers_`).
     std::set<std::pair<net::monotonic_time, std::uint64_t>> timers_;
     std::set<std::pair<std::uint64_t, std::uint64_t>> writers_;

@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <chrono>
 #include <new>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -87,7 +88,7 @@ void hosted_group::prepare_stop() {
 // --- Messages.
 
 void hosted_group::step(const message& received) {
-    wake();
+    const log_index committed = core_->log().committed();
     const auto* const request = std::get_if<append_request>(&received.body);
     const auto* const offered = received.term == core_->vote().term && received.from != core_->self()
                                     ? std::get_if<proposal>(&received.body)
@@ -105,6 +106,22 @@ void hosted_group::step(const message& received) {
     if (core_->contradicted()) {
         report_contradiction();
     }
+    if (core_->leading() != nullptr && core_->log().committed() > committed && proposals_.size() > 0) {
+        apply_for_callers();
+    }
+}
+
+void hosted_group::apply_for_callers() {
+    const std::size_t waiting = proposals_.size();
+    std::ignore = core_->take_applicable();
+    apply();
+    has_woken_callers_ = has_woken_callers_ || proposals_.size() < waiting;
+}
+
+bool hosted_group::yield_to_callers() noexcept {
+    // A steady stream of commits must not hold back the heartbeats.
+    has_yielded_ = std::exchange(has_woken_callers_, false) && !has_yielded_;
+    return has_yielded_;
 }
 
 std::string hosted_group::describe_contradiction() const {
@@ -376,14 +393,12 @@ void hosted_group::apply(log_index index) {
     if (next.kind != save_entry && next.kind != state_report_entry) {
         applied_bytes_ += next.cost();
     }
-    std::optional<result<receipt>> found = state_.apply(index, next);
-    if (is_command(next.kind) && (!found || found->value.index != index)) {
+    const std::optional<operation_effect> found = state_.apply(index, next);
+    if (is_command(next.kind) && (!found || found->index != index)) {
         skipped_.insert(index);
     }
-    if (found && !found->is_ok() && found->error == errc::queued) {
-        proposals_.skipped(operation::decode(next.kind, next.data.bytes()));
-    } else if (found) {
-        proposals_.applied(std::move(*found));
+    if (found) {
+        proposals_.applied(*found);
     } else if (next.kind == begin_session_entry) {
         proposals_.session_begun(crdt::byte_reader(next.data.bytes()).read_fixed64());
     } else if (next.kind == save_entry) {
@@ -566,7 +581,15 @@ net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::b
     own.deadline = net::later(own.began, timeout);
     begin(own);
     const scope_exit guard([this, &own] { withdraw(own); });
-    co_return co_await until_ended(own);
+    // Repeats until_ended(), which saves a coroutine for each operation.
+    if (is_pending(own)) {
+        net::event_timer timer(context_.loop, own.done);
+        timer.set(own.deadline);
+        co_await own.done.wait();
+    } else if (invites_retry(own)) {
+        co_await net::next_turn();
+    }
+    co_return take_result(own);
 }
 
 void hosted_group::begin(waiting_operation& own) {
@@ -593,17 +616,34 @@ void hosted_group::begin(waiting_operation& own) {
 }
 
 void hosted_group::withdraw(waiting_operation& own) {
-    proposals_.remove(own);
-    wake();
+    if (proposals_.remove(own)) {
+        wake();
+    }
 }
 
 net::task<result<receipt>> hosted_group::until_ended(waiting_operation& own) {
-    if (!own.result && context_.loop.now() < own.deadline) {
+    if (is_pending(own)) {
         net::event_timer timer(context_.loop, own.done);
         timer.set(own.deadline);
         co_await own.done.wait();
-    } else if (own.began == context_.loop.now() && (!own.result || own.result->error == errc::overloaded)) {
-        co_await net::next_turn(); // a caller that retries at once must not keep the loop from turning
+    } else if (invites_retry(own)) {
+        co_await net::next_turn();
+    }
+    co_return take_result(own);
+}
+
+bool hosted_group::is_pending(const waiting_operation& own) const noexcept {
+    return !own.result && context_.loop.now() < own.deadline;
+}
+
+bool hosted_group::invites_retry(const waiting_operation& own) const noexcept {
+    return own.began == context_.loop.now() && (!own.result || own.result->error == errc::overloaded);
+}
+
+result<receipt> hosted_group::take_result(waiting_operation& own) {
+    has_woken_callers_ = false;
+    if (has_yielded_) {
+        wake();
     }
     if (!own.result) {
         proposals_.end(own, own.abandoned(net::errc::timed_out, "timed out: " + diagnose()));
@@ -613,7 +653,7 @@ net::task<result<receipt>> hosted_group::until_ended(waiting_operation& own) {
     ++(ended == outcome::ok         ? counters.committed
        : ended == outcome::rejected ? counters.rejected
                                     : counters.unknown);
-    co_return std::move(*own.result);
+    return std::move(*own.result);
 }
 
 net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {

@@ -126,11 +126,15 @@ public:
 
     // --- Messages.
 
-    /// Throws like consensus::step().
+    /// Handles a message. A call of tick() must follow. Throws like consensus::step().
     void step(const message& received);
 
     /// Reports that messages to and from a node may have been lost.
     void reset_peer(node_id node);
+
+    /// Returns true if tick() should wait for callers whose operations have just ended. Their next proposals then take
+    /// the commit index to the followers, which saves a frame on each link. Never returns true twice in a row.
+    [[nodiscard]] bool yield_to_callers() noexcept;
 
     /// Applies entries, and returns the messages and writes that are due. The result is valid until the next call.
     output& tick();
@@ -247,6 +251,8 @@ private:
     [[nodiscard]] std::uint64_t backlog() const noexcept;
     /// True if this follower must let its state machine catch up before it takes further entries.
     [[nodiscard]] bool pauses_appends();
+    /// Applies the entries that a reply has committed, so that their callers continue before the next tick().
+    void apply_for_callers();
     void apply();
     void apply(log_index index);
     void apply_or_skip(log_index index);
@@ -257,6 +263,13 @@ private:
     [[nodiscard]] std::string describe_contradiction() const;
     void log_event(const group_event& event) const;
     void compare(const state_report& next);
+    /// True if the caller of an operation must wait for its result.
+    [[nodiscard]] bool is_pending(const waiting_operation& own) const noexcept;
+    /// True if the operation ends in the turn in which it began, and its caller may retry at once. It must then wait for
+    /// the next turn, or it would keep the loop from turning.
+    [[nodiscard]] bool invites_retry(const waiting_operation& own) const noexcept;
+    /// Returns the result of an operation. If there is none, the operation times out.
+    [[nodiscard]] result<receipt> take_result(waiting_operation& own);
     /// Proposes a `version_entry` if one is due. Precondition: this member leads.
     void raise_version();
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
@@ -319,6 +332,10 @@ private:
 
     draft_queue drafts_;
     proposal_queue proposals_;
+    /// True from when apply_for_callers() ends operations until one of their callers continues.
+    bool has_woken_callers_ = false;
+    /// The last result of yield_to_callers().
+    bool has_yielded_ = false;
     read_queue reads_;
     /// The id of the latest request_change(), and the place to store the leader's refusal of that request.
     std::uint64_t change_id_ = 0;

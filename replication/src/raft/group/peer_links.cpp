@@ -21,6 +21,43 @@ constexpr std::chrono::milliseconds held_check_interval(1);
     return offered != nullptr && offered->data.size() > entry::large_bytes;
 }
 
+/// Packs messages into the frames of one link and lane.
+class step_packer {
+public:
+    /// `steps` serves as the buffer from add() until finish().
+    step_packer(codec::raft_steps& steps, link_id link, codec::lane lane, protocol_output& out) noexcept
+        : steps_(steps), link_(link), lane_(lane), out_(out) {}
+
+    /// The bytes of the message's entries must live until finish().
+    void add(std::uint64_t group, std::uint64_t cluster_id, const message& sent) {
+        // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make
+        // it time out and start an election.
+        constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
+        const std::size_t size = bytes_of(sent);
+        if (bytes_ + size > frame_bytes_wanted) {
+            finish();
+        }
+        if (bytes_ == 0) {
+            clear_steps(steps_);
+        }
+        add_step(steps_, group, cluster_id, sent);
+        bytes_ += size;
+    }
+
+    void finish() {
+        if (std::exchange(bytes_, 0) > 0) {
+            out_.send(link_, codec::encode(steps_, {}, lane_));
+        }
+    }
+
+private:
+    codec::raft_steps& steps_;
+    const link_id link_;
+    const codec::lane lane_;
+    protocol_output& out_;
+    std::size_t bytes_ = 0;
+};
+
 } // namespace
 
 std::optional<node_id> peer_links::node_of(link_id link) const noexcept {
@@ -65,8 +102,8 @@ const codec::raft_hello* peer_links::greeting_of(node_id node) const noexcept {
 }
 
 bool peer_links::reaches(const member_id& who) const noexcept {
-    const codec::raft_hello* const greeting = greeting_of(who.node);
-    return greeting != nullptr && greeting->disk == who.disk;
+    const std::optional<std::size_t> index = index_of(who.node);
+    return index && peers_[*index].has_disk(who.disk);
 }
 
 net::nanoseconds peer_links::round_trip_to(node_id node) const {
@@ -109,8 +146,9 @@ void peer_links::send_doubt(const member_id& who) {
 
 void peer_links::send(std::uint64_t group, std::uint64_t cluster_id, std::vector<message>& messages) {
     for (message& each : messages) {
-        if (reaches(each.to)) {
-            peers_[*index_of(each.to.node)].messages.push_back({group, cluster_id, std::move(each)});
+        const std::optional<std::size_t> index = index_of(each.to.node);
+        if (index && peers_[*index].has_disk(each.to.disk)) {
+            peers_[*index].messages.push_back({group, cluster_id, std::move(each)});
         }
     }
     messages.clear();
@@ -157,12 +195,15 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
         to.bulk_bytes = to.bulk_backlog(codec::raft_steps::kind);
     }
     std::size_t backlog = (to.backlog ? to.backlog() : 0) + to.bulk_bytes + to.held_bytes;
-    std::vector<group_message> control;
+    step_packer control(steps_, to.link, codec::lane::control, out);
+    std::vector<group_message> released;
     if (to.bulk_bytes == 0) {
-        control.swap(to.held);
+        released.swap(to.held);
         to.held_bytes = 0;
     }
-    control.reserve(control.size() + to.messages.size());
+    for (const group_message& each : released) {
+        control.add(each.group, each.cluster_id, each.content);
+    }
     for (group_message& each : to.messages) {
         const message& sent = each.content;
         const auto* const request = std::get_if<append_request>(&sent.body);
@@ -171,48 +212,33 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
         const bool is_delayed = is_large || (is_ordered && to.bulk_bytes > 0);
         // The round is answered without the entries. Otherwise, one large entry on a slow link would cause an election.
         if (is_delayed && request != nullptr && request->round != 0) {
-            control.push_back(
-                {each.group, each.cluster_id, {sent.from, sent.to, sent.term, request->bare_heartbeat()}});
+            control.add(each.group, each.cluster_id,
+                        {sent.from, sent.to, sent.term, request->bare_heartbeat()});
         }
         const std::size_t size = bytes_of(sent);
         if (backlog > backlog_max && (is_delayed || size > step_bytes)) {
             continue;
         }
         backlog += size;
-        (is_delayed ? to.held : control).push_back(std::move(each));
-        to.held_bytes += is_delayed ? size : 0;
+        if (!is_delayed) {
+            control.add(each.group, each.cluster_id, sent);
+            continue;
+        }
+        to.held.push_back(std::move(each));
+        to.held_bytes += size;
         if (is_large) {
-            send_steps(to.link, control, codec::lane::control, out);
-            send_steps(to.link, to.held, codec::lane::bulk, out);
+            control.finish();
+            step_packer bulk(steps_, to.link, codec::lane::bulk, out);
+            for (const group_message& held : to.held) {
+                bulk.add(held.group, held.cluster_id, held.content);
+            }
+            bulk.finish();
+            to.held.clear();
             to.bulk_bytes += std::exchange(to.held_bytes, 0);
         }
     }
+    control.finish();
     to.messages.clear();
-    send_steps(to.link, control, codec::lane::control, out);
-}
-
-void peer_links::send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
-                            protocol_output& out) {
-    // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
-    // time out and start an election.
-    constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
-    std::size_t bytes = 0;
-    for (const group_message& each : messages) {
-        const std::size_t size = bytes_of(each.content);
-        if (bytes > 0 && bytes + size > frame_bytes_wanted) {
-            out.send(link, codec::encode(steps_, {}, lane));
-            bytes = 0;
-        }
-        if (bytes == 0) {
-            clear_steps(steps_);
-        }
-        add_step(steps_, each.group, each.cluster_id, each.content);
-        bytes += size;
-    }
-    if (bytes > 0) {
-        out.send(link, codec::encode(steps_, {}, lane));
-    }
-    messages.clear();
 }
 
 // --- Routes.

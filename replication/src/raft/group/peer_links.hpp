@@ -134,15 +134,16 @@ private:
         std::vector<codec::frame> frames = {};
         /// Set for a route. `link` is then the link to the relay, which has an earlier entry of its own.
         std::optional<relayed_path> route = {};
+
+        [[nodiscard]] bool has_disk(std::uint64_t disk) const noexcept {
+            return disk != 0 && theirs.disk == disk;
+        }
     };
 
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
     [[nodiscard]] std::optional<std::size_t> direct_index_of(node_id node) const noexcept;
     void flush_messages(peer& to, protocol_output& out);
-    /// Clears `messages`.
-    void send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
-                    protocol_output& out);
 
     static constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
 
@@ -151,7 +152,7 @@ private:
     net::monotonic_time next_flush_ = net::no_deadline;
     /// Oldest first.
     std::vector<peer> peers_;
-    /// The frame that send_steps() fills. Kept between the calls only to reuse its memory.
+    /// The frame that flush_messages() fills. Kept between the calls only to reuse its memory.
     codec::raft_steps steps_;
 };
 

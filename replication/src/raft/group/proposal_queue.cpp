@@ -19,20 +19,36 @@ void proposal_queue::choose_session() {
 }
 
 void proposal_queue::add(waiting_operation& added) {
+    waiting_.push_back(&added);
     added.id = {session_, ++last_number_};
-    waiting_.emplace_hint(waiting_.end(), last_number_, &added);
+    ++count_;
 }
 
-void proposal_queue::remove(waiting_operation& gone) {
-    if (waiting_.erase(gone.id.number) == 0) {
-        return;
+waiting_operation* proposal_queue::find(std::uint64_t number) const noexcept {
+    const std::uint64_t first = first_number();
+    return number >= first && number <= last_number_ ? waiting_[number - first] : nullptr;
+}
+
+void proposal_queue::erase(std::uint64_t number) noexcept {
+    waiting_[number - first_number()] = nullptr;
+    --count_;
+    while (!waiting_.empty() && waiting_.front() == nullptr) {
+        waiting_.pop_front();
     }
+}
+
+bool proposal_queue::remove(waiting_operation& gone) {
+    if (find(gone.id.number) == nullptr) {
+        return false;
+    }
+    erase(gone.id.number);
     set_in_flight(gone, false);
     if (gone.is_in_doubt() && gone.copies > 0) {
         // The caller of a cancelled operation never learns its id, so the group need not keep the fence's verdict.
         const bool is_kept = gone.result.has_value();
         add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
     }
+    return true;
 }
 
 void proposal_queue::end(waiting_operation& which, result<receipt> found) {
@@ -42,7 +58,7 @@ void proposal_queue::end(waiting_operation& which, result<receipt> found) {
 }
 
 std::uint64_t proposal_queue::settled_before() const noexcept {
-    std::uint64_t lowest = waiting_.empty() ? last_number_ + 1 : waiting_.begin()->first;
+    std::uint64_t lowest = first_number();
     // An abandoned operation is unsettled until its fence is applied. If the group forgot its result earlier, the fence
     // could no longer tell whether it was applied.
     for (const auto& [number, each] : fences_) {
@@ -72,8 +88,10 @@ void proposal_queue::submit(consensus& to) {
     const std::size_t window_bytes =
         to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
     if (submitted_ == 0) {
-        for (const auto& [number, each] : waiting_) {
-            set_in_flight(*each, each->is_in_flight && now < each->due);
+        for (waiting_operation* const each : waiting_) {
+            if (each != nullptr) {
+                set_in_flight(*each, each->is_in_flight && now < each->due);
+            }
         }
         // Fences go first, since the commands that fill the window may be unable to proceed without them.
         for (auto& [number, each] : fences_) {
@@ -82,12 +100,17 @@ void proposal_queue::submit(consensus& to) {
             }
         }
     }
-    for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
-        waiting_operation& each = *next->second;
+    const auto unseen =
+        static_cast<std::ptrdiff_t>(std::min<std::uint64_t>(last_number_ - submitted_, waiting_.size()));
+    for (auto next = waiting_.end() - unseen; next != waiting_.end(); ++next) {
+        if (*next == nullptr) {
+            continue;
+        }
+        waiting_operation& each = **next;
         if (now >= each.due) {
             is_window_full_ = bytes_in_flight_ >= window_bytes;
             if (is_window_full_) {
-                submitted_ = next->first - 1;
+                submitted_ = each.id.number - 1;
                 // Schedule a retry, since operations after this one may have been sent earlier and lost.
                 retry_due_ = std::min(retry_due_, net::later(now, 4 * options_.election_timeout));
                 return;
@@ -110,9 +133,10 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     }
     const std::uint64_t predecessor = which.predecessor >= settled ? which.predecessor : 0;
     const entry_kind kind = predecessor != 0 ? chained_command_entry : which.kind;
-    const std::vector<std::byte> data =
-        operation{which.id, settled, which.data, predecessor, attempt_}.encode();
-    const proposal offered{proposal_base_ + which.id.number, kind, shared_bytes::copy_of(data)};
+    head_.clear();
+    operation{which.id, settled, {}, predecessor, attempt_}.write_head(head_);
+    const proposal offered{proposal_base_ + which.id.number, kind,
+                           shared_bytes::copy_of(head_.bytes(), which.data)};
     if (!drafts_.hold(to, to.self(), offered)) {
         to.propose(now, offered);
     }
@@ -152,8 +176,10 @@ void proposal_queue::set_due(waiting_operation& which, net::monotonic_time due) 
 void proposal_queue::retry() noexcept {
     ++attempt_;
     session_due_ = {};
-    for (const auto& [number, each] : waiting_) {
-        set_due(*each, loop_.now());
+    for (waiting_operation* const each : waiting_) {
+        if (each != nullptr) {
+            set_due(*each, loop_.now());
+        }
     }
 }
 
@@ -165,9 +191,9 @@ void proposal_queue::refused(const proposal_refused& which) {
         net::later(loop_.now(), is_busy ? options_.heartbeat_interval() : options_.heartbeat_interval() / 4);
     if (which.id == proposal_base_) {
         session_due_ = std::min(session_due_, due);
-    } else if (const auto found = waiting_.find(which.id - proposal_base_);
-               found != waiting_.end() && found->second->copies > 0) {
-        waiting_operation& own = *found->second;
+    } else if (waiting_operation* const found = find(which.id - proposal_base_);
+               found != nullptr && found->copies > 0) {
+        waiting_operation& own = *found;
         set_due(own, due);
         --own.copies;
         if (which.why == refusal::invalid_command && own.kind == command_entry) {
@@ -176,16 +202,23 @@ void proposal_queue::refused(const proposal_refused& which) {
     }
 }
 
-void proposal_queue::applied(result<receipt> found) {
-    const auto waiter = waiting_.find(found.value.id.number);
-    if (waiter == waiting_.end() || waiter->second->id != found.value.id) {
+void proposal_queue::applied(const operation_effect& effect) {
+    waiting_operation* const waiter = count_ > 0 ? find(effect.id.number) : nullptr;
+    if (waiter == nullptr || waiter->id != effect.id) {
         return;
     }
-    waiting_operation& own = *waiter->second;
+    if (effect.what == operation_effect::kind::early) {
+        // All commands behind a gap are skipped. The first one causes a retry, which also covers the others.
+        if (effect.attempt == attempt_) {
+            retry();
+        }
+        return;
+    }
+    waiting_operation& own = *waiter;
     set_in_flight(own, false);
-    if (found.error == errc::outcome_expired) {
+    if (effect.what == operation_effect::kind::expired) {
         // The group has ended the session to make room for others.
-        if (found.value.id.session == session_) {
+        if (effect.id.session == session_) {
             choose_session();
         }
         // With further copies, the outcome is unknown: one of them may have been applied before the session ended.
@@ -197,26 +230,18 @@ void proposal_queue::applied(result<receipt> found) {
         }
     }
     if (const auto fence = fences_.find(own.id.number); fence != fences_.end()) {
-        waiting_.erase(waiter);
+        erase(own.id.number);
         fences_.erase(fence);
         return;
     }
-    end(own, std::move(found));
-}
-
-void proposal_queue::skipped(const operation& early) noexcept {
-    // All commands behind a gap are skipped. The first one causes a retry, which also covers the others.
-    const auto waiter = waiting_.find(early.id.number);
-    if (waiter != waiting_.end() && waiter->second->id == early.id && early.attempt == attempt_) {
-        retry();
-    }
+    end(own, effect.to_result());
 }
 
 void proposal_queue::give_up(net::monotonic_time began, const std::string& reason) {
-    for (auto next = waiting_.begin(); next != waiting_.end();) {
-        waiting_operation& each = *(next++)->second;
-        if (each.began <= began && !fences_.contains(each.id.number)) {
-            end(each, each.abandoned(errc::unavailable, reason));
+    for (std::uint64_t number = first_number(); number <= last_number_; ++number) {
+        waiting_operation* const each = find(number);
+        if (each != nullptr && each->began <= began && !fences_.contains(number)) {
+            end(*each, each->abandoned(errc::unavailable, reason));
         }
     }
 }
@@ -232,9 +257,10 @@ net::monotonic_time proposal_queue::next_due() const noexcept {
 }
 
 net::monotonic_time proposal_queue::oldest() const noexcept {
-    const auto first =
-        std::ranges::find_if(waiting_, [this](const auto& each) { return !fences_.contains(each.first); });
-    return first == waiting_.end() ? net::no_deadline : first->second->began;
+    const auto first = std::ranges::find_if(waiting_, [this](const waiting_operation* each) {
+        return each != nullptr && !fences_.contains(each->id.number);
+    });
+    return first == waiting_.end() ? net::no_deadline : (*first)->began;
 }
 
 } // namespace phoenix::replication::raft

@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <string>
@@ -70,14 +71,14 @@ public:
     void add(waiting_operation& added);
 
     /// Removes an operation, if it is in the queue. If its outcome is unknown, proposes a fence for it in the background,
-    /// so that the group need not keep the operation's result.
-    void remove(waiting_operation& gone);
+    /// so that the group need not keep the operation's result. Returns false if it was not in the queue.
+    bool remove(waiting_operation& gone);
 
     /// Sets the result of an operation, and removes it.
     void end(waiting_operation& which, result<receipt> found);
 
     /// The number of operations, without the fences in the background.
-    [[nodiscard]] std::size_t size() const noexcept { return waiting_.size() - fences_.size(); }
+    [[nodiscard]] std::size_t size() const noexcept { return count_ - fences_.size(); }
 
     /// Proposes everything that is due.
     void submit(consensus& to);
@@ -91,10 +92,7 @@ public:
     void refused(const proposal_refused& which);
 
     /// Records that the group has applied an operation. Ignores operations of other processes.
-    void applied(result<receipt> found);
-
-    /// Records that the group has skipped a command, because it came before its predecessor.
-    void skipped(const operation& early) noexcept;
+    void applied(const operation_effect& effect);
 
     /// Records that the group has applied the beginning of a session.
     void session_begun(std::uint64_t session) noexcept { is_open_ = is_open_ || session == session_; }
@@ -118,6 +116,12 @@ private:
         const std::uint64_t settles;
     };
 
+    /// The number of the oldest operation; the next number if there is none.
+    [[nodiscard]] std::uint64_t first_number() const noexcept { return last_number_ + 1 - waiting_.size(); }
+
+    /// Returns null if the operation is not in the queue.
+    [[nodiscard]] waiting_operation* find(std::uint64_t number) const noexcept;
+    void erase(std::uint64_t number) noexcept;
     [[nodiscard]] std::uint64_t settled_before() const noexcept;
     void propose(waiting_operation& which, std::uint64_t settled, consensus& to);
     void propose_session(entry_kind kind, consensus& to);
@@ -140,8 +144,11 @@ private:
     /// The number of calls of retry().
     std::uint64_t attempt_ = 0;
     std::uint64_t last_number_ = 0;
-    /// The operations by number, including those in `fences_`. None has a result.
-    std::map<std::uint64_t, waiting_operation*> waiting_;
+    /// The operations up to `last_number_`, including those in `fences_`; null for those that have left. The first one
+    /// is not null. None has a result.
+    std::deque<waiting_operation*> waiting_;
+    /// The number of operations in `waiting_`.
+    std::size_t count_ = 0;
     /// submit() has seen all operations up to this number, and none of them is due before `retry_due_`.
     std::uint64_t submitted_ = 0;
     net::monotonic_time retry_due_ = net::no_deadline;
@@ -149,6 +156,8 @@ private:
     bool is_window_full_ = false;
     /// By the number of the fence.
     std::map<std::uint64_t, background_fence> fences_;
+    /// Kept between the calls of propose() only to reuse its memory.
+    crdt::byte_writer head_;
 };
 
 } // namespace phoenix::replication::raft

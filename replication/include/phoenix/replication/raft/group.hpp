@@ -101,7 +101,7 @@ struct configuration {
     /// Returns true if the voters for which `agrees(id)` is true form a quorum.
     template <class Agrees>
     [[nodiscard]] bool has_quorum(Agrees&& agrees) const {
-        return reached([&](const member_id& id) { return agrees(id) ? 1U : 0U; }) == 1;
+        return has_majority(voters, agrees) && (!is_joint() || has_majority(old_voters, agrees));
     }
 
     /// Throws errc::invalid_options with the reason if the configuration is invalid.
@@ -124,16 +124,29 @@ struct configuration {
 private:
     [[nodiscard]] static bool contains(const std::vector<member>& among, const member_id& id) noexcept;
 
+    template <class Agrees>
+    [[nodiscard]] static bool has_majority(const std::vector<member>& among, Agrees& agrees) {
+        std::size_t count = 0;
+        for (const member& each : among) {
+            count += agrees(each.id) ? 1 : 0;
+        }
+        return count > among.size() / 2;
+    }
+
     template <class NumberOf>
     [[nodiscard]] static std::uint64_t reached_by(const std::vector<member>& among, NumberOf& number_of) {
+        // An insertion sort, the highest first. For so few numbers, it is cheaper than std::nth_element.
         std::array<std::uint64_t, members_max> numbers;
-        const auto end = std::ranges::transform(among, numbers.begin(), number_of, &member::id).out;
-        if (end == numbers.begin()) {
-            return 0;
+        std::size_t count = 0;
+        for (const member& each : among) {
+            const std::uint64_t number = number_of(each.id);
+            std::size_t index = count++;
+            for (; index > 0 && numbers[index - 1] < number; --index) {
+                numbers[index] = numbers[index - 1];
+            }
+            numbers[index] = number;
         }
-        const auto quorum = numbers.begin() + among.size() / 2;
-        std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
-        return *quorum;
+        return count > 0 ? numbers[count / 2] : 0;
     }
 };
 

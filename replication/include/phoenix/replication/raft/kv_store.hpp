@@ -410,11 +410,17 @@ protected:
     }
 
     /// Sets or removes the deadline of a key that exists. It is limited to `log_deadline_max`.
-    void set_deadline(std::string_view key, log_deadline deadline) {
+    void set_deadline(std::string_view key, log_deadline deadline) { edit_record(key, deadline); }
+
+    /// Like set_deadline(), but inserts a missing key with revision 0, and returns its record. Set the value and the
+    /// revision, but not the deadline. This takes one lookup for a write that replaces all three.
+    record& edit_record(std::string_view key, log_deadline deadline) {
         if (deadline > log_deadline_max) {
             deadline = log_deadline_max;
         }
-        deadlines_.reschedule(key, std::exchange(records_.edit(key).deadline, deadline), deadline);
+        record& edited = records_.edit(key);
+        deadlines_.reschedule(key, std::exchange(edited.deadline, deadline), deadline);
+        return edited;
     }
 
     /// Returns false if the key was missing.
@@ -464,8 +470,13 @@ public:
     }
 
 private:
+    /// Returns the revision that the key had before.
+    log_index put(std::string_view key, std::string_view value, log_index index, log_deadline deadline);
+
     /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
     std::uint64_t revision_offset_ = 0;
+    /// Kept between the calls of apply() only to reuse its memory.
+    crdt::byte_writer reply_;
 };
 
 } // namespace phoenix::replication::raft

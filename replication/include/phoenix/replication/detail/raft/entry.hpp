@@ -3,10 +3,10 @@
 
 #include <phoenix/replication/raft/state_machine.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <memory>
 #include <span>
 #include <utility>
@@ -22,13 +22,16 @@ public:
     shared_bytes(std::shared_ptr<const void> owner, std::span<const std::byte> bytes) noexcept
         : owner_(std::move(owner)), bytes_(bytes) {}
 
-    [[nodiscard]] static shared_bytes copy_of(std::span<const std::byte> bytes) {
-        if (bytes.empty()) {
+    /// Returns a copy of `head`, followed by `rest`.
+    [[nodiscard]] static shared_bytes copy_of(std::span<const std::byte> head,
+                                              std::span<const std::byte> rest = {}) {
+        const std::size_t size = head.size() + rest.size();
+        if (size == 0) {
             return {};
         }
-        std::shared_ptr<std::byte[]> copy = std::make_shared_for_overwrite<std::byte[]>(bytes.size());
-        std::memcpy(copy.get(), bytes.data(), bytes.size());
-        const std::span<const std::byte> all(copy.get(), bytes.size());
+        std::shared_ptr<std::byte[]> copy = std::make_shared_for_overwrite<std::byte[]>(size);
+        std::copy(rest.begin(), rest.end(), std::copy(head.begin(), head.end(), copy.get()));
+        const std::span<const std::byte> all(copy.get(), size);
         return {std::move(copy), all};
     }
 
