@@ -89,28 +89,22 @@ template <class Table>
     return columns;
 }
 
-/// The columns in a message that is being built.
+/// The positions of the columns in a message that is being built. The order of the members determines the layout.
 struct written_columns {
-    written_columns(message_builder& out, const entry_columns& from) {
-        const auto for_each = [&](auto visit) {
-            visit(deltas, from.deltas);
-            visit(keys, from.keys);
-            visit(delta_ends, from.delta_ends);
-            visit(key_ends, from.key_ends);
-            visit(type_ends, from.type_ends);
-            visit(types, from.types);
-        };
-        for_each([](auto& column, auto values) { column.count(values); });
-        reserve_columns(out.flat(), deltas, keys, delta_ends, key_ends, type_ends, types);
-        for_each([](auto& column, auto values) { column.append(values); });
-    }
+    written_columns(message_builder& out, const entry_columns& from)
+        : deltas(out.column(from.deltas)), keys(out.column(from.keys)),
+          delta_ends(out.column(from.delta_ends)), key_ends(out.column(from.key_ends)),
+          type_ends(out.column(from.type_ends)), types(out.column(from.types)) {}
 
-    column_writer<std::uint8_t> deltas;
-    column_writer<std::uint8_t> keys;
-    column_writer<std::uint32_t> delta_ends;
-    column_writer<std::uint32_t> key_ends;
-    column_writer<std::uint32_t> type_ends;
-    column_writer<std::uint64_t> types;
+    template <class Number>
+    using position = flatbuffers::Offset<flatbuffers::Vector<Number>>;
+
+    position<std::uint8_t> deltas;
+    position<std::uint8_t> keys;
+    position<std::uint32_t> delta_ends;
+    position<std::uint32_t> key_ends;
+    position<std::uint32_t> type_ends;
+    position<std::uint64_t> types;
 };
 
 } // namespace
@@ -184,15 +178,15 @@ entry_columns entries_writer::columns() const noexcept {
             deltas_.ends, std::span(deltas_.room).first(deltas_.size)};
 }
 
-// Flattened, as is batch_view::read(): g++ would otherwise make a call for each step of FlatBuffers.
+// Flattened, as is batch_view::read(): g++ would otherwise make several calls for each field.
 [[gnu::flatten]] frame entries_writer::finish(const batch_head& head) {
     check_head("batch", head);
     message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes);
     const written_columns all(out, columns());
-    frame made = out.finish(wire::CreateBatch(
-        out.flat(), head.origin.node, head.origin.incarnation, head.first, head.last, head.latest.wall_us,
-        head.latest.logical, all.types.offset(), all.type_ends.offset(), all.key_ends.offset(),
-        all.keys.offset(), all.delta_ends.offset(), all.deltas.offset(), head.group_last));
+    frame made =
+        out.finish<wire::CreateBatch>(head.origin.node, head.origin.incarnation, head.first, head.last,
+                                      head.latest.wall_us, head.latest.logical, all.types, all.type_ends,
+                                      all.key_ends, all.keys, all.delta_ends, all.deltas, head.group_last);
     clear();
     return made;
 }
@@ -200,9 +194,8 @@ entry_columns entries_writer::columns() const noexcept {
 frame entries_writer::finish(std::uint64_t transfer, std::uint64_t sequence) {
     message_builder out(frame_kind::transfer_objects, bounds_, bytes() - fixed_bytes);
     const written_columns all(out, columns());
-    frame made = out.finish(wire::CreateTransferObjects(
-        out.flat(), transfer, sequence, all.types.offset(), all.type_ends.offset(), all.key_ends.offset(),
-        all.keys.offset(), all.delta_ends.offset(), all.deltas.offset()));
+    frame made = out.finish<wire::CreateTransferObjects>(transfer, sequence, all.types, all.type_ends,
+                                                         all.key_ends, all.keys, all.delta_ends, all.deltas);
     clear();
     return made;
 }
