@@ -163,11 +163,11 @@ BOOST_AUTO_TEST_CASE(writes_do_not_tick_the_protocols_that_they_do_not_concern) 
     const std::size_t before = bystander->ticks;
     for (int round = 0; round < 20; ++round) {
         for (test_node* const writer : {&one, &two}) {
-            (*writer)->open<counter>("hits").update([](auto count) { count.increment(); });
+            (*writer)->open<crdt::grow_counter>("hits").update([](auto count) { count.increment(); });
         }
         here.world.run_for(200us);
     }
-    BOOST_TEST(two->open<counter>("hits")->value() > 30);
+    BOOST_TEST(two->open<crdt::grow_counter>("hits")->value() > 30);
     BOOST_TEST(bystander->ticks - before < 5U);
 }
 

@@ -108,6 +108,10 @@ net::task<> keep_control_order(net::loop& here) {
 }
 
 net::task<> negotiate_compact_acks(net::loop& here) {
+    codec::ack report;
+    for (std::uint64_t node = 1; node <= 10; ++node) {
+        report.peers.push_back({.about = {node, 1}});
+    }
     for (const link_compression own : {link_compression::automatic, link_compression::none}) {
         for (const std::uint32_t peers : {codec::compact_acks_bit, codec::supported_compressions()}) {
             lone_session one(here, packing_with(own), 1 << 20, peers);

@@ -431,7 +431,7 @@ BOOST_AUTO_TEST_CASE(the_small_frames_of_one_turn_share_a_record) {
     };
     const std::uint64_t before = overhead();
     for (int batch = 0; batch < 5; ++batch) {
-        one->open<counter>("hits").update([](auto count) { count.increment(); });
+        one->open<crdt::grow_counter>("hits").update([](auto count) { count.increment(); });
         static_cast<void>(one->mark());
     }
     lab.world.run_for(10us);

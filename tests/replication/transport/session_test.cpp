@@ -56,16 +56,19 @@ void check_bye(const codec::frame& sent, close_reason reason, const std::string&
 /// A control frame overtakes queued bulk frames, but not frames that are already in the transport or in write().
 net::task<> overtake(net::loop& here) {
     lone_session one(here, {}, 20);
-    one->send(bulk("1"));
-    one->send(bulk("2"));
-    one->send(bulk("3"));
+    // Smaller frames would share one write.
+    const std::string filling(3000, '.');
+    for (const char* const name : {"1", "2", "3"}) {
+        one->send(bulk(name + filling));
+    }
     co_await net::sleep_for(1ms);
-    BOOST_TEST(one->queued_bytes() == bulk("3").bytes().size());
+    BOOST_TEST(one->queued_bytes() == bulk("3" + filling).bytes().size());
     one->send(control("urgent"));
     std::string order;
     for (int each = 0; each < 4; ++each) {
         const codec::frame sent = co_await one.next_sent();
-        order += text_of(sent) + " ";
+        const std::string text = text_of(sent);
+        order += text.substr(0, text.find('.')) + " ";
     }
     BOOST_TEST(order == "1 2 urgent 3 ");
     BOOST_TEST(one->queued_bytes() == 0U);
