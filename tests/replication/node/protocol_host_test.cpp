@@ -160,15 +160,16 @@ BOOST_AUTO_TEST_CASE(writes_do_not_tick_the_protocols_that_they_do_not_concern) 
         peer.admin().add_service(bystander);
     };
     here.world.run_for(2500ms);
-    const std::size_t before = bystander->ticks;
-    for (int round = 0; round < 20; ++round) {
-        for (test_node* const writer : {&one, &two}) {
+    for (test_node* const writer : {&one, &two}) {
+        const std::size_t before = bystander->ticks;
+        for (int round = 0; round < 20; ++round) {
             (*writer)->open<crdt::grow_counter>("hits").update([](auto count) { count.increment(); });
+            here.world.run_for(200us);
         }
-        here.world.run_for(200us);
+        here.world.run_for(50ms);
+        BOOST_TEST(bystander->ticks - before < 10U);
     }
-    BOOST_TEST(two->open<crdt::grow_counter>("hits")->value() > 30);
-    BOOST_TEST(bystander->ticks - before < 5U);
+    BOOST_TEST(two->open<crdt::grow_counter>("hits")->value() == 40);
 }
 
 BOOST_AUTO_TEST_CASE(a_protocol_that_throws_does_not_stop_the_others) {

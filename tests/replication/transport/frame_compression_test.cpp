@@ -115,8 +115,7 @@ net::task<> negotiate_compact_acks(net::loop& here) {
     for (const link_compression own : {link_compression::automatic, link_compression::none}) {
         for (const std::uint32_t peers : {codec::compact_acks_bit, codec::supported_compressions()}) {
             lone_session one(here, packing_with(own), 1 << 20, peers);
-            one->send(codec::encode(
-                codec::ack{.peers = {{.about = {1, 1}}, {.about = {2, 1}}, {.about = {3, 1}}}}));
+            one->send(codec::encode(report));
             const codec::frame sent = co_await one.next_sent();
             const bool is_agreed = own != link_compression::none && peers == codec::compact_acks_bit;
             BOOST_TEST(codec::to_string(sent.kind()) == (is_agreed ? "compact_ack" : "ack"));
