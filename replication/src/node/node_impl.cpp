@@ -493,6 +493,9 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     if (frame.kind() == codec::frame_kind::ack) {
         refused_by_ = refused_by_ == from.peer().replica.node ? node_id() : refused_by_;
     }
+    if (shard_.take_yield_request()) [[unlikely]] {
+        from.yield_after_frame();
+    }
     work_after(frame.kind()).set();
     check_fenced();
 }

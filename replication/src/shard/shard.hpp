@@ -32,6 +32,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 
 namespace phoenix::replication::detail {
 
@@ -125,6 +126,12 @@ public:
     void advance();
     /// Must be called after each frame that a protocol has accepted.
     void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
+
+    /// For an observer that has woken a task, which must see the objects before the next frame changes them.
+    void request_yield() noexcept { is_yield_requested_ = true; }
+
+    [[nodiscard]] bool take_yield_request() noexcept { return std::exchange(is_yield_requested_, false); }
+
     /// Must be called when the member list has changed.
     void members_changed();
 
@@ -332,6 +339,7 @@ private:
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
     /// tick of their own.
     bool is_collecting_ = false;
+    bool is_yield_requested_ = false;
     /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
     /// refuse_writes().
     bool is_fenced_ = false;

@@ -211,6 +211,8 @@ net::task<> session::read(session_receiver& receiver) {
         } else if (share.spend(received->payload().size())) [[unlikely]] {
             co_await net::next_turn();
             share.resume();
+        } else if (std::exchange(must_yield_, false)) [[unlikely]] {
+            co_await net::yield();
         }
     }
 }

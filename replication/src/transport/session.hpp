@@ -95,6 +95,9 @@ public:
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
 
+    /// Lets the tasks that are ready run before the next frame is handled. For session_receiver::received().
+    void yield_after_frame() noexcept { must_yield_ = true; }
+
     /// Lets this many bytes wait in each lane, in addition to the limits of session_options.
     void set_windows(std::uint64_t control, std::uint64_t bulk) noexcept {
         control_.window = control;
@@ -237,6 +240,7 @@ private:
     /// Total time for which frames had to wait for the transport.
     net::nanoseconds write_time_{0};
     bool is_blocked_ = false;
+    bool must_yield_ = false;
 
     traffic earlier_;
     std::optional<session_closed> ending_;

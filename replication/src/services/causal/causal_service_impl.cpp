@@ -83,6 +83,8 @@ void causal_service_impl::changed_remotely(const stored_object& object) noexcept
     // tasks: one of them might reach a token or pass a read barrier, and then miss the operation in the handler.
     if (&object.type() == &log_type_ && !is_busy_) {
         work_.set_urgently();
+        // The next frame may have arrived already, with a checkpoint that removes these operations.
+        shard_.request_yield();
     }
 }
 
