@@ -153,6 +153,10 @@ void byte_writer::write_long_varint(std::uint64_t value) {
         std::memcpy(buffer_.data() + std::exchange(size_, size_ + sizeof word), &word, sizeof word);
         return;
     }
+    write_varint_bytewise(value);
+}
+
+[[gnu::noinline]] void byte_writer::write_varint_bytewise(std::uint64_t value) {
     std::array<std::byte, varint_bytes_max> spare;
     const bool has_room = room() >= varint_bytes_max;
     std::byte* const begin = has_room ? buffer_.data() + size_ : spare.data();
@@ -192,6 +196,10 @@ std::uint64_t byte_reader::read_long_varint() {
             return gather_septets(word - continuation_bits);
         }
     }
+    return read_varint_bytewise();
+}
+
+[[gnu::noinline]] std::uint64_t byte_reader::read_varint_bytewise() {
     const std::span<const std::byte> bytes =
         data_.subspan(position_, std::min(remaining(), varint_bytes_max));
     std::uint64_t value = 0;
@@ -215,6 +223,10 @@ std::uint64_t byte_reader::read_long_varint() {
     if (bytes.size() == varint_bytes_max) {
         fail("a number of at most 64 bits");
     }
+    refuse_end();
+}
+
+void byte_reader::refuse_end() const {
     fail_at(data_.size(), "one more byte, found the end");
 }
 

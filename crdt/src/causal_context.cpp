@@ -231,19 +231,26 @@ replica_slot causal_context::find_or_add_slot(const replica_id& replica) {
 }
 
 void causal_context::write(byte_writer& out) const {
-    const auto slots = sorted_slots();
+    if (has_one_writer()) [[likely]] {
+        out.write_varint(1);
+        return entries_[0].write(out);
+    }
+    const auto slots = sort_slots();
     out.write_varint(slots.size());
     for (const replica_slot slot : slots) {
-        const entry& each = entries_[slot];
-        out.write_varint(each.replica.node);
-        out.write_varint(each.replica.incarnation);
-        out.write_varint(each.known.interval_count());
-        std::uint64_t before = 0;
-        for (const interval& part : each.known) {
-            out.write_varint(part.first - before - 1);
-            out.write_varint(part.size() - 1);
-            before = part.last + 1;
-        }
+        entries_[slot].write(out);
+    }
+}
+
+void causal_context::entry::write(byte_writer& out) const {
+    out.write_varint(replica.node);
+    out.write_varint(replica.incarnation);
+    out.write_varint(known.interval_count());
+    std::uint64_t before = 0;
+    for (const interval& part : known) {
+        out.write_varint(part.first - before - 1);
+        out.write_varint(part.size() - 1);
+        before = part.last + 1;
     }
 }
 

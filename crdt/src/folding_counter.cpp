@@ -12,12 +12,26 @@ template class detail::share_table<2>;
 
 static_assert(foldable<folding_counter> && decomposable<folding_counter>);
 
+namespace {
+
+[[noreturn, gnu::noinline]] void refuse_total(const char* call, std::int64_t amount) {
+    throw_error(
+        errc::counter_overflow,
+        fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit", call, amount));
+}
+
+} // namespace
+
 folding_counter folding_counter::increment(const replica_id& here, std::int64_t amount) {
-    return count("increment", here, shares::up, amount);
+    folding_counter delta;
+    count(here, shares::up, amount, delta);
+    return delta;
 }
 
 folding_counter folding_counter::decrement(const replica_id& here, std::int64_t amount) {
-    return count("decrement", here, shares::down, amount);
+    folding_counter delta;
+    count(here, shares::down, amount, delta);
+    return delta;
 }
 
 folding_counter folding_counter::apply(const replica_id& here, const operation& what) {
@@ -27,16 +41,14 @@ folding_counter folding_counter::apply(const replica_id& here, const operation& 
     return decrement(here, std::get<operations::decrement>(what).amount);
 }
 
-folding_counter folding_counter::count(const char* call, const replica_id& here, std::size_t lane,
-                                       std::int64_t amount) {
-    const std::uint64_t units = detail::unsigned_amount(call, amount);
-    folding_counter delta;
+void folding_counter::count(const replica_id& here, std::size_t lane, std::int64_t amount,
+                            folding_counter& delta) {
+    const char* const call = lane == shares::up ? "increment" : "decrement";
+    const std::uint64_t units =
+        amount > 0 ? static_cast<std::uint64_t>(amount) : detail::unsigned_amount(call, amount);
     if (units > 0 && shares_.add(here, lane, units, above_, delta.shares_) == 0) {
-        throw_error(errc::counter_overflow,
-                    fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit",
-                                call, amount));
+        refuse_total(call, amount);
     }
-    return delta;
 }
 
 std::int64_t folding_counter::value() const noexcept {

@@ -5,18 +5,7 @@
 
 namespace phoenix::crdt {
 
-namespace {
-
-// Tables are dropped by destructors and by the join() of user types, which cannot take a reclaimer as an argument.
-constinit thread_local reclaimer* current_reclaimer = nullptr;
-
-} // namespace
-
-reclaimer::scope::scope(reclaimer& target) noexcept : outer_(std::exchange(current_reclaimer, &target)) {}
-
-reclaimer::scope::~scope() {
-    current_reclaimer = outer_;
-}
+constinit thread_local reclaimer* reclaimer::current_ = nullptr;
 
 reclaimer::~reclaimer() {
     while (free_some()) {
@@ -39,17 +28,17 @@ bool reclaimer::free_some() noexcept {
 }
 
 void reclaimer::keep_pace() noexcept {
-    if (current_reclaimer != nullptr) {
-        current_reclaimer->free_some();
+    if (current_ != nullptr) {
+        current_->free_some();
     }
 }
 
 bool reclaimer::defer(dropped table) noexcept {
-    if (current_reclaimer == nullptr) {
+    if (current_ == nullptr) {
         return false;
     }
     try {
-        current_reclaimer->tables_.push_back(table);
+        current_->tables_.push_back(table);
     } catch (const std::bad_alloc&) {
         return false;
     }

@@ -25,8 +25,19 @@ dot_intervals::storage::const_iterator dot_intervals::upper_bound(std::uint64_t 
 }
 
 void dot_intervals::insert(interval added) {
+    interval* const only = parts_.only();
+    if (only != nullptr && added.first <= only->last + 1 && only->first <= added.last + 1) {
+        *only = {std::min(only->first, added.first), std::max(only->last, added.last)};
+    } else if (parts_.empty()) {
+        parts_.grow() = added;
+    } else {
+        insert_among_many(added);
+    }
+}
+
+[[gnu::noinline]] void dot_intervals::insert_among_many(interval added) {
     // The common case: a replica's next dot is higher than all known ones.
-    if (!parts_.empty() && parts_.back().last < added.first) {
+    if (parts_.back().last < added.first) {
         if (parts_.back().last + 1 == added.first) {
             parts_.back().last = added.last;
         } else {

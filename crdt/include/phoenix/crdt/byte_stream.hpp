@@ -73,9 +73,9 @@ public:
     }
 
     /// Writes a LEB128 varint of 1 to 10 bytes.
-    void write_varint(std::uint64_t value) {
-        if (value < 0x80) [[likely]] {
-            write_byte(static_cast<std::uint8_t>(value));
+    [[gnu::always_inline]] void write_varint(std::uint64_t value) {
+        if (value < 0x80 && size_ != buffer_.size()) [[likely]] {
+            buffer_[size_++] = static_cast<std::byte>(value);
         } else {
             write_long_varint(value);
         }
@@ -176,6 +176,7 @@ private:
     [[nodiscard]] std::size_t room() const noexcept { return buffer_.size() - size_; }
 
     void write_long_varint(std::uint64_t value);
+    void write_varint_bytewise(std::uint64_t value);
     /// Grows the buffer and writes `data`, which did not fit. Also makes room for later writes.
     void append(std::span<const std::byte> data);
     /// Replaces the byte before `start` by the number of bytes from `start` on.
@@ -230,12 +231,12 @@ public:
 
     [[nodiscard]] std::uint8_t read_byte() {
         if (position_ == data_.size()) [[unlikely]] {
-            fail("one more byte, found the end");
+            refuse_end();
         }
         return static_cast<std::uint8_t>(data_[position_++]);
     }
 
-    [[nodiscard]] std::uint64_t read_varint() {
+    [[nodiscard, gnu::always_inline]] std::uint64_t read_varint() {
         if (position_ < data_.size() && static_cast<std::uint8_t>(data_[position_]) < 0x80) [[likely]] {
             return static_cast<std::uint8_t>(data_[position_++]);
         }
@@ -318,7 +319,9 @@ private:
     [[noreturn]] void refuse_count(std::size_t offset, const char* what, std::uint64_t found) const;
     [[noreturn]] void refuse_size(std::size_t wanted) const;
     [[noreturn]] void refuse_rest() const;
+    [[noreturn]] void refuse_end() const;
     [[nodiscard]] std::uint64_t read_long_varint();
+    [[nodiscard]] std::uint64_t read_varint_bytewise();
 
     std::span<const std::byte> data_;
     std::size_t position_ = 0;

@@ -120,6 +120,15 @@ public:
         });
     }
 
+    /// See causal::join_register().
+    template <class Form, class Store>
+    [[nodiscard]] bool join_register(Form& delta, causal_context& context, Store Fields::* member) {
+        // The delta could also remove dots of other fields.
+        const int filled =
+            over([&](const auto&... each) { return (0 + ... + ((fields_.*each.member).empty() ? 0 : 1)); });
+        return filled == 1 && (fields_.*member).join_register(delta, context);
+    }
+
     void write(byte_writer& out, const detail::slot_ranks& ranks) const {
         std::uint64_t filled = 0;
         std::uint64_t bit = 1;

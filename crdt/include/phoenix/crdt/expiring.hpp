@@ -11,6 +11,8 @@
 // wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
+#include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
@@ -34,6 +36,51 @@ struct digest_of : std::type_identity<T> {};
 template <decomposable T>
 struct digest_of<T> : std::type_identity<typename T::digest_type> {};
 
+inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
+
+/// Writes a register that was never written: it has no replicas, and no values.
+inline void write_unset_deadline(byte_writer& out) {
+    out.write_varint(0);
+    out.write_varint(0);
+}
+
+/// The plain form (plain_form.hpp) of an expiring<T>. Its deadline is either unset, or `never`.
+template <class T>
+struct plain_expiring {
+    [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
+        if (!value.read(in)) {
+            return false;
+        }
+        if (constexpr std::size_t unset_bytes = 2; in.remaining() == unset_bytes) {
+            return in.read_varint() == 0 && in.read_varint() == 0;
+        }
+        return deadline.read(in) && in.read_varint() == no_expiry;
+    }
+
+    [[nodiscard]] bool sets_deadline() const noexcept { return deadline.last != 0; }
+
+    [[nodiscard]] bool join(plain_expiring& delta) {
+        return !delta.sets_deadline() && value.join(delta.value);
+    }
+
+    void write(byte_writer& out) const {
+        value.write(out);
+        if (!sets_deadline()) {
+            return write_unset_deadline(out);
+        }
+        deadline.write(out);
+        out.write_varint(no_expiry);
+    }
+
+    void write_content(byte_writer& out) const {
+        value.write_content(out);
+        out.write_varint(no_expiry);
+    }
+
+    typename T::plain_form value;
+    plain_dots deadline;
+};
+
 } // namespace detail
 
 template <removable T>
@@ -41,9 +88,10 @@ class expiring {
 public:
     using value_type = T;
     using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
+    using plain_form = detail::plain_expiring<T>;
 
     static constexpr bool has_tombstones = keeps_tombstones<T>;
-    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+    static constexpr std::uint64_t never = detail::no_expiry;
 
     /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.
     [[nodiscard]] const T& at(std::uint64_t now) const {
@@ -166,6 +214,13 @@ public:
 
     void join(const expiring& theirs);
 
+    /// The form looks for the end of the bytes, so it cannot be nested.
+    [[nodiscard]] bool join_plain(plain_form& delta)
+        requires(detail::has_plain_form<T> && !requires { T::never; })
+    {
+        return !delta.sets_deadline() && value_.join_plain(delta.value);
+    }
+
     [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {
         expiring fresh;
         fresh.value_ = crdt::delta_and_merge(value_, theirs.value_);
@@ -244,7 +299,11 @@ public:
 
     void write(byte_writer& out) const {
         write_value(out, value_);
-        deadline_.write(out);
+        if (deadline_.context().slot_count() == 0) {
+            detail::write_unset_deadline(out);
+        } else {
+            deadline_.write(out);
+        }
     }
 
     void write_content(byte_writer& out) const {
@@ -256,8 +315,8 @@ public:
 
     [[nodiscard]] static expiring read(byte_reader& in) {
         expiring made;
-        made.value_ = read_value<T>(in);
-        made.deadline_ = mv_register<std::uint64_t>::read(in);
+        detail::assign_in_place(made.value_, [&] { return read_value<T>(in); });
+        detail::assign_in_place(made.deadline_, [&] { return mv_register<std::uint64_t>::read(in); });
         return made;
     }
 

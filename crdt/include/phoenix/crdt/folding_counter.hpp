@@ -35,6 +35,7 @@ public:
     using digest_type = folding_counter;
     using operations = counter_operations;
     using operation = std::variant<operations::increment, operations::decrement>;
+    using plain_form = detail::share_table<2>::plain_form;
 
     folding_counter increment(const replica_id& here, std::int64_t amount = 1);
     folding_counter decrement(const replica_id& here, std::int64_t amount = 1);
@@ -70,6 +71,12 @@ public:
     // --- The requirements of delta_crdt and decomposable (lattice.hpp).
 
     void join(const folding_counter& theirs) { shares_.join(theirs.shares_); }
+
+    /// See detail/plain_form.hpp.
+    [[nodiscard]] bool join_plain(plain_form& delta) {
+        shares_.join(delta);
+        return true;
+    }
 
     [[nodiscard]] folding_counter delta_and_merge(const folding_counter& theirs);
 
@@ -107,7 +114,8 @@ public:
 private:
     using shares = detail::share_table<2>;
 
-    folding_counter count(const char* call, const replica_id& here, std::size_t lane, std::int64_t amount);
+    /// Joins the change into `delta`.
+    void count(const replica_id& here, std::size_t lane, std::int64_t amount, folding_counter& delta);
 
     shares shares_;
     /// The total from which a new share of this replica starts counting; see start_above().
@@ -118,9 +126,9 @@ class folding_counter::editor : public detail::state_editor<folding_counter> {
 public:
     using state_editor::state_editor;
 
-    void increment(std::int64_t amount = 1) { call(&folding_counter::increment, amount); }
+    void increment(std::int64_t amount = 1) { state().count(here(), shares::up, amount, delta()); }
 
-    void decrement(std::int64_t amount = 1) { call(&folding_counter::decrement, amount); }
+    void decrement(std::int64_t amount = 1) { state().count(here(), shares::down, amount, delta()); }
 
     void reset() { call(&folding_counter::remove_all); }
 };

@@ -101,13 +101,18 @@ void write_start(byte_writer& out, const T& state) {
     }
 }
 
+/// Reads the bounds of a type that has no write_start() of its own.
+[[nodiscard]] inline used_numbers read_used_numbers(byte_reader& in) {
+    const std::uint64_t dots = in.read_varint();
+    return {dots, in.read_varint()};
+}
+
 template <class T>
 void read_start(byte_reader& in, T& state) {
     if constexpr (requires { state.read_start(in); }) {
         state.read_start(in);
     } else if constexpr (removable<T>) {
-        const std::uint64_t dots = in.read_varint();
-        state.start_above({dots, in.read_varint()});
+        state.start_above(read_used_numbers(in));
     }
 }
 

@@ -167,10 +167,12 @@ public:
     /// Directs the large tables that this thread drops to a reclaimer. A scope must not span a suspension.
     class scope {
     public:
-        explicit scope(reclaimer& target) noexcept;
+        explicit scope(reclaimer& target) noexcept : outer_(std::exchange(current_, &target)) {}
+
         scope(const scope&) = delete;
         scope& operator=(const scope&) = delete;
-        ~scope();
+
+        ~scope() { current_ = outer_; }
 
     private:
         reclaimer* outer_;
@@ -218,6 +220,9 @@ private:
 
     /// Returns false if there is no scope, or no memory.
     [[nodiscard]] static bool defer(dropped table) noexcept;
+
+    /// Tables are dropped by destructors and by the join() of user types, which cannot take a reclaimer as an argument.
+    static constinit thread_local reclaimer* current_;
 
     std::vector<dropped> tables_;
     std::uint64_t steps_ = 0;

@@ -22,6 +22,7 @@
 
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
+#include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/detail/siblings.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
@@ -30,17 +31,22 @@
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/operations.hpp>
 
+#include <algorithm>
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <ranges>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <type_traits>
 #include <utility>
 #include <variant>
 
 namespace phoenix::crdt {
+
+class shared_string;
 
 namespace detail {
 
@@ -62,6 +68,58 @@ struct stamped {
         const timestamp time = timestamp::read(in);
         return {time, read_value<value_slot<Value>>(in)};
     }
+};
+
+/// True if assigning `size` characters to `text` neither allocates, nor leaves much of its memory unused.
+[[nodiscard]] inline bool fits_in_place(const std::string& text, std::size_t size) noexcept {
+    return size <= text.capacity() && text.capacity() <= size + size / 4 + 16;
+}
+
+/// The plain form (plain_form.hpp) of a register. plain_dots describes `Fields`.
+template <class Value, std::uint64_t Fields = 0>
+struct plain_register {
+    static constexpr bool is_text = std::same_as<Value, std::string> || std::same_as<Value, shared_string>;
+
+    [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
+        if (!dots.read(in, Fields)) {
+            return false;
+        }
+        time = timestamp::read(in);
+        if constexpr (is_text) {
+            value = in.read_string();
+        } else {
+            value = read_value<value_slot<Value>>(in);
+        }
+        return true;
+    }
+
+    [[nodiscard]] bool join(plain_register& delta) {
+        if (!delta.dots.replaces(dots.writer, dots.last)) {
+            return false;
+        }
+        dots = {dots.writer, std::min(dots.first, delta.dots.first), delta.dots.last};
+        time = delta.time;
+        value = std::move(delta.value);
+        return true;
+    }
+
+    void write(byte_writer& out) const { write_with(out, dots); }
+
+    void write_content(byte_writer& out) const { write_with(out, dots.live()); }
+
+    void write_with(byte_writer& out, const plain_dots& written) const {
+        written.write(out, Fields);
+        time.write(out);
+        if constexpr (is_text) {
+            out.write_string(value);
+        } else {
+            write_value(out, value);
+        }
+    }
+
+    plain_dots dots;
+    timestamp time;
+    std::conditional_t<is_text, std::string_view, value_slot<Value>> value{};
 };
 
 } // namespace detail
@@ -150,6 +208,32 @@ public:
         const causal_register_store* store_;
         const causal_context* context_;
     };
+
+    /// See causal::join_register().
+    template <std::uint64_t Fields>
+    [[nodiscard]] bool join_register(detail::plain_register<Value, Fields>& delta, causal_context& context) {
+        entry* const only = this->inner_.only();
+        if (only == nullptr) {
+            return false;
+        }
+        const detail::replica_slot slot = only->under.slot();
+        if (only->under.counter() != context.known(slot).max() ||
+            !delta.dots.replaces(context.replica(slot), only->under.counter())) {
+            return false;
+        }
+        if constexpr (!std::same_as<Value, std::string>) {
+            only->value.value = value_slot<Value>(std::move(delta.value));
+        } else if (detail::fits_in_place(only->value.value, delta.value.size())) {
+            only->value.value = delta.value;
+        } else {
+            std::string(delta.value).swap(only->value.value);
+        }
+        only->value.time = delta.time;
+        only->under = {slot, delta.dots.last};
+        // The intervals overlap, so this needs no memory, and cannot fail after the value has changed.
+        context.insert(slot, {delta.dots.first, delta.dots.last});
+        return true;
+    }
 
     /// See detail/store_diff.hpp.
     [[nodiscard]] std::optional<Value> observe(const causal_context& context) const {
@@ -255,7 +339,28 @@ public:
 
 private:
     void replace_all(detail::stamped<Value>&& written) {
+        if constexpr (std::same_as<Value, std::string>) {
+            entry* const only = mine_.inner_.only();
+            if (only != nullptr && delta_.empty() &&
+                detail::fits_in_place(only->value.value, written.value.size())) {
+                return overwrite(*only, std::move(written));
+            }
+        }
         put(std::move(written), [this] { clear(); });
+    }
+
+    /// Like put(), but reuses the memory of the only value. Precondition: copying to it cannot throw.
+    void overwrite(entry& only, detail::stamped<Value>&& written) {
+        detail::expect_within_limit(written.value);
+        const detail::compact_dot minted = edit_.mint();
+        edit_.supersede(only.under);
+        edit_.mine.removed.push_back(only.under);
+        only.under = minted;
+        only.value = written;
+        edit_.mine.added.push_back(minted);
+        const detail::compact_dot in_delta = edit_.in_delta(minted);
+        delta_.inner_.insert(in_delta, std::move(written));
+        edit_.delta.added.push_back(in_delta);
     }
 
     void replace(value_slot<Value> value, const timestamp& time, const causal_context& resolved) {

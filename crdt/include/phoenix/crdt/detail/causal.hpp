@@ -205,6 +205,12 @@ public:
 
     // --- Other functions.
 
+    /// Implements join_plain() (plain_form.hpp) for a register, or for a composite whose register is `field`.
+    template <class Form, class... Field>
+    [[nodiscard]] bool join_register(Form& delta, Field... field) {
+        return store_.join_register(delta, context_, field...);
+    }
+
     /// Serializes the live dots and their data, but not the removed dots. See write_content() in lattice.hpp.
     void write_content(byte_writer& out) const;
 

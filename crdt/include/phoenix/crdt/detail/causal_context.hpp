@@ -201,8 +201,7 @@ public:
 
     /// The slots of all replicas that have dots, sorted by replica.
     [[nodiscard]] detail::slot_array sorted_slots() const {
-        const bool has_one_writer = entries_.size() == 1 && !entries_[0].known.empty();
-        return has_one_writer ? detail::slot_array::only(0) : sort_slots();
+        return has_one_writer() ? detail::slot_array::only(0) : sort_slots();
     }
 
 private:
@@ -211,7 +210,13 @@ private:
         detail::dot_intervals known;
 
         [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(known); }
+
+        void write(byte_writer& out) const;
     };
+
+    [[nodiscard]] bool has_one_writer() const noexcept {
+        return entries_.size() == 1 && !entries_[0].known.empty();
+    }
 
     static constexpr std::size_t most_scanned = 8;
 

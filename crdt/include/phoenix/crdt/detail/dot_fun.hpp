@@ -48,6 +48,9 @@ public:
         return index != entries_.end() && index->under == d ? &index->value : nullptr;
     }
 
+    /// Returns null unless there is exactly one entry. The caller may replace it by one with a new dot.
+    [[nodiscard]] entry* only() noexcept { return size() == 1 ? entries_.begin() : nullptr; }
+
     template <std::convertible_to<Value> Source = Value>
     void insert(compact_dot d, Source&& value) {
         if (entries_.empty()) [[likely]] {

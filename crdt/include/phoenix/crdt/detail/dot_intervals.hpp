@@ -131,6 +131,7 @@ private:
     /// earlier writes of the same replica, and arrives in order. Precondition: `other` is not empty.
     [[nodiscard]] bool only_extends(const dot_intervals& other) const noexcept;
 
+    void insert_among_many(interval added);
     void reserve_for(const dot_intervals& other);
     void join_parts(const dot_intervals& other);
     [[nodiscard]] bool any_meet(const dot_intervals& other) const noexcept;

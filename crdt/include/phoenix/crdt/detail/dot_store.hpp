@@ -205,6 +205,10 @@ struct dot_changes {
 class slot_ranks {
 public:
     explicit slot_ranks(const causal_context& context) : ranks_(context.slot_count()) {
+        if (ranks_.size() <= 1) [[likely]] {
+            ranks_[0] = 0;
+            return;
+        }
         std::uint16_t rank = 0;
         for (const replica_slot slot : context.sorted_slots()) {
             ranks_[slot] = rank++;

@@ -118,22 +118,29 @@ private:
     };
 
     static constexpr std::size_t least_slots = 16;
-    /// The room in 4,096 slots.
     static constexpr std::size_t segment_room = 3276;
 
     struct segment {
-        segment() noexcept : mask(0), room(0) {}
+        segment() noexcept : count(0), room(0) {}
 
         /// The load factor is at most 4/5.
         explicit segment(std::size_t indices)
-            : slots(std::max(least_slots, std::bit_ceil(indices + indices / 4 + 1))), mask(slots.size() - 1),
-              room(mask - slots.size() / 5) {}
+            : slots(std::max(least_slots, indices + indices / 4 + 1)), count(slots.size()),
+              room(std::max(indices, (count - 1) * 4 / 5)) {}
 
-        [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept { return (tag >> 1) & mask; }
+        /// The tag's highest bits select the segment, so its lower half decides.
+        [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept {
+            return static_cast<std::size_t>(std::uint64_t{std::rotl(tag, 16)} * count >> 32);
+        }
 
-        [[nodiscard]] std::size_t next(std::size_t at) const noexcept { return (at + 1) & mask; }
+        [[nodiscard]] std::size_t next(std::size_t at) const noexcept { return at + 1 < count ? at + 1 : 0; }
 
-        [[nodiscard]] bool is_sparse() const noexcept { return size < mask / 8 && mask > least_slots; }
+        /// Returns the number of steps of a search from one slot to another.
+        [[nodiscard]] std::size_t distance(std::size_t from, std::size_t to) const noexcept {
+            return from <= to ? to - from : to + count - from;
+        }
+
+        [[nodiscard]] bool is_sparse() const noexcept { return size < count / 8 && count > 2 * least_slots; }
 
         template <class Visitor>
         void for_each(Visitor&& visit) const {
@@ -160,7 +167,7 @@ private:
             }
             // Close the hole: move each later entry back if its probe sequence crosses the hole.
             for (std::size_t at = next(hole); slots[at].tag != 0; at = next(at)) {
-                if (((at - home_of(slots[at].tag)) & mask) >= ((at - hole) & mask)) {
+                if (distance(home_of(slots[at].tag), at) >= distance(hole, at)) {
                     slots[hole] = std::exchange(slots[at], {});
                     hole = at;
                 }
@@ -176,26 +183,33 @@ private:
         }
 
         std::vector<slot> slots;
-        /// `slots.size() - 1`. The number of slots is a power of two.
-        std::size_t mask;
+        /// Equals `slots.size()`.
+        std::size_t count;
         std::size_t room;
         std::size_t size = 0;
     };
 
     [[nodiscard]] static std::uint32_t tag_of(std::uint64_t hash) noexcept { return upper_half(hash) | 1; }
 
+    /// Returns the room for a segment of this size. In a large index, doubling would leave too much memory empty.
+    [[nodiscard]] std::size_t room_for(std::size_t size) const noexcept {
+        return size + 1 + (size_ < segment_room ? size : size / 5);
+    }
+
     [[gnu::noinline]] void grow(std::size_t expected) {
-        // A split may leave all places in one half.
-        for (segment* in = &segments_.of(full_tag_); in->size == in->room; in = &segments_.of(full_tag_)) {
+        segment* const in = &segments_.of(full_tag_);
+        if (in->size == in->room) {
             const std::uint32_t bit = segments_.directory().split_bit(full_tag_);
             if (in->room < segment_room || bit == 0) {
-                in->resize(size_ == 0 ? std::min(expected, segment_room) : in->size + 1);
-                continue;
+                in->resize(size_ == 0 ? std::min(expected, segment_room) : room_for(in->size));
+            } else {
+                std::size_t high_size = 0;
+                in->for_each([&](const slot& each) { high_size += (each.tag & bit) != 0 ? 1 : 0; });
+                segment low(room_for(in->size - high_size));
+                segment high(room_for(high_size));
+                in->for_each([&](const slot& each) { ((each.tag & bit) != 0 ? high : low).insert(each); });
+                segments_.split(full_tag_, std::move(low), std::move(high));
             }
-            segment low(segment_room);
-            segment high(segment_room);
-            in->for_each([&](const slot& each) { ((each.tag & bit) != 0 ? high : low).insert(each); });
-            segments_.split(full_tag_, std::move(low), std::move(high));
         }
         full_tag_ = 0;
     }

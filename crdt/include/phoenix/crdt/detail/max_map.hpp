@@ -45,6 +45,7 @@ public:
         friend bool operator==(const entry&, const entry&) = default;
 
         void join(const entry& theirs) noexcept {
+#pragma GCC unroll 8
             for (std::size_t i = 0; i < N; ++i) {
                 total[i] = std::max(total[i], theirs.total[i]);
             }
@@ -69,6 +70,14 @@ public:
         return known != nullptr ? known->total : totals{};
     }
 
+    /// Returns null if the key is absent. The caller must not lower any totals.
+    [[nodiscard]] entry* entry_of(const Key& key) noexcept {
+        if (entries_.size() == 1) [[likely]] {
+            return entries_[0].key == key ? entries_.begin() : nullptr;
+        }
+        return const_cast<entry*>(std::as_const(*this).entry_of(key));
+    }
+
     /// Returns the sum of `total[index]` over all entries.
     [[nodiscard]] detail::wide_sum sum(std::size_t index) const noexcept {
         detail::wide_sum all = 0;
@@ -89,6 +98,10 @@ public:
     /// Adds the key if it is absent, and returns its totals. The caller must not lower any of them, and must leave at
     /// least one above zero.
     [[nodiscard]] totals& all_of(const Key& key) {
+        if (entries_.empty()) {
+            entries_.emplace_back(key);
+            return entries_.back().total;
+        }
         entry* known = entry_of(key);
         if (known == nullptr) {
             known = entries_.insert(lower_bound(entries_.begin(), key), entry(key));
@@ -97,17 +110,23 @@ public:
     }
 
     /// Appends an entry. Preconditions: its key is the highest, and its totals are not all zero.
-    void append(const Key& key, const totals& total) { entries_.push_back(entry(key, total)); }
+    void append(const Key& key, const totals& total) { entries_.emplace_back(key, total); }
+
+    void join(const entry& theirs) {
+        if (entry* const known = entry_of(theirs.key)) [[likely]] {
+            known->join(theirs);
+        } else {
+            all_of(theirs.key) = theirs.total;
+        }
+    }
 
     void join(const max_map& theirs) {
-        // The delta of a single write usually has one entry, for a key that this map already has.
+        // The delta of a single write usually has one entry.
         if (theirs.size() == 1) [[likely]] {
-            if (entry* const known = entry_of(theirs.entries_[0].key)) [[likely]] {
-                known->join(theirs.entries_[0]);
-                return;
-            }
+            join(theirs.entries_[0]);
+        } else if (!theirs.empty()) {
+            join_all(theirs);
         }
-        join_all(theirs);
     }
 
     [[nodiscard]] bool leq(const max_map& theirs) const noexcept;
@@ -159,10 +178,6 @@ private:
                                            const Key& key) const noexcept {
         return std::lower_bound(from, entries_.end(), key,
                                 [](const entry& each, const Key& wanted) { return each.key < wanted; });
-    }
-
-    [[nodiscard]] entry* entry_of(const Key& key) noexcept {
-        return const_cast<entry*>(std::as_const(*this).entry_of(key));
     }
 
     void join_all(const max_map& theirs);

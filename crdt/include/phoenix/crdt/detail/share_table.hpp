@@ -39,6 +39,9 @@ public:
     static constexpr std::size_t up = 0;
     static constexpr std::size_t down = 1;
 
+    /// The plain form (plain_form.hpp): one share whose units count.
+    class plain_form;
+
     /// The number of units that count towards the value, over all shares. `lane` is `up` or `down`.
     [[nodiscard]] wide_sum sum(std::size_t lane) const noexcept {
         wide_sum all = 0;
@@ -128,6 +131,8 @@ public:
 
     void join(const share_table& theirs) { shares_.join(theirs.shares_); }
 
+    void join(const plain_form& theirs) { shares_.join(theirs.only_); }
+
     [[nodiscard]] bool leq(const share_table& theirs) const noexcept { return shares_.leq(theirs.shares_); }
 
     [[nodiscard]] bool is_bottom() const noexcept { return shares_.empty(); }
@@ -149,12 +154,7 @@ public:
         out.write_varint(static_cast<std::uint64_t>(std::ranges::count_if(shares_, counts)));
         for (const share& each : shares_) {
             if (counts(each)) {
-                write_value(out, each.key);
-                for (const std::size_t lane : {up, down}) {
-                    const std::uint64_t units = rest(each.total, lane);
-                    out.write_varint(units);
-                    out.write_varint(units > 0 ? each.total[total_of(lane)] : 0);
-                }
+                write_content(out, each);
             }
         }
     }
@@ -240,24 +240,62 @@ private:
         shares_.raise(key, floor_of(lane), floor);
     }
 
-    [[nodiscard]] static numbers read_numbers(byte_reader& in);
+    static void write(byte_writer& out, const share& one);
+    static void write_content(byte_writer& out, const share& one);
+    /// Precondition: `found` is all zeros.
+    static void read_numbers(byte_reader& in, numbers& found);
 
     table shares_;
 };
 
 template <std::size_t Lanes>
+class share_table<Lanes>::plain_form {
+public:
+    [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
+        if (in.read_varint() != 1) {
+            return false;
+        }
+        only_.key.node = node_id(in.read_varint());
+        only_.key.incarnation = in.read_varint();
+        read_numbers(in, only_.total);
+        return counts(only_);
+    }
+
+    [[nodiscard]] bool join(const plain_form& delta) noexcept {
+        only_.join(delta.only_);
+        return only_.key == delta.only_.key && counts(only_);
+    }
+
+    void write(byte_writer& out) const {
+        out.write_varint(1);
+        share_table::write(out, only_);
+    }
+
+    void write_content(byte_writer& out) const {
+        out.write_varint(1);
+        share_table::write_content(out, only_);
+    }
+
+private:
+    friend share_table;
+
+    share only_;
+};
+
+template <std::size_t Lanes>
 std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, std::uint64_t units,
                                       std::uint64_t above, share_table& delta) {
-    const numbers known = shares_.find(here);
-    const bool begins = rest(known, lane) == 0;
-    const std::uint64_t before = std::max(known[total_of(lane)], begins ? above : 0);
+    share* const known = shares_.entry_of(here);
+    const bool begins = known == nullptr || rest(known->total, lane) == 0;
+    const std::uint64_t before =
+        std::max(known != nullptr ? known->total[total_of(lane)] : 0, begins ? above : 0);
     if (before > highest - units) {
         return 0;
     }
     numbers& in_delta = delta.shares_.all_of(here);
-    numbers& mine = shares_.all_of(here);
+    numbers& mine = known != nullptr ? known->total : shares_.all_of(here);
     in_delta[total_of(lane)] = mine[total_of(lane)] = before + units;
-    in_delta[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : known[floor_of(lane)];
+    in_delta[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : mine[floor_of(lane)];
     if (lane <= down) {
         // If the floor covers all earlier units, the start can be 0, which takes no space when it is encoded.
         const std::uint64_t inverted = begins ? highest : ~before;
@@ -405,38 +443,58 @@ template <std::size_t Lanes>
 void share_table<Lanes>::write(byte_writer& out) const {
     out.write_varint(shares_.size());
     for (const share& each : shares_) {
-        const numbers& all = each.total;
-        write_value(out, each.key);
-        std::uint64_t flags = 0;
-        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
-            flags |= std::uint64_t(all[index] > 0) << index;
+        write(out, each);
+    }
+}
+
+template <std::size_t Lanes>
+void share_table<Lanes>::write(byte_writer& out, const share& one) {
+    const numbers& all = one.total;
+    out.write_varint(one.key.node);
+    out.write_varint(one.key.incarnation);
+    std::uint64_t flags = 0;
+#pragma GCC unroll 8
+    for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+        flags |= std::uint64_t(all[index] > 0) << index;
+    }
+#pragma GCC unroll 2
+    for (std::size_t lane = up; lane <= down; ++lane) {
+        flags |= all[total_of(lane)] > 0 && start(all, lane) != 0 ? starts_flag : 0;
+        flags |= all[total_of(lane)] == 0 && start(all, lane) == 0 ? bare_start_flag << lane : 0;
+    }
+    out.write_varint(flags);
+#pragma GCC unroll 8
+    for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+        if (all[index] > 0) {
+            out.write_varint(all[index]);
         }
-        for (const std::size_t lane : {up, down}) {
-            flags |= all[total_of(lane)] > 0 && start(all, lane) != 0 ? starts_flag : 0;
-            flags |= all[total_of(lane)] == 0 && start(all, lane) == 0 ? bare_start_flag << lane : 0;
-        }
-        out.write_varint(flags);
-        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
-            if (all[index] > 0) {
-                out.write_varint(all[index]);
-            }
-        }
-        for (const std::size_t lane : {up, down}) {
-            if (const std::uint64_t total = all[total_of(lane)]; total > 0 && (flags & starts_flag) != 0) {
-                out.write_varint(total - std::min(total, start(all, lane)));
-            }
+    }
+#pragma GCC unroll 2
+    for (std::size_t lane = up; lane <= down; ++lane) {
+        if (const std::uint64_t total = all[total_of(lane)]; total > 0 && (flags & starts_flag) != 0) {
+            out.write_varint(total - std::min(total, start(all, lane)));
         }
     }
 }
 
 template <std::size_t Lanes>
-typename share_table<Lanes>::numbers share_table<Lanes>::read_numbers(byte_reader& in) {
+void share_table<Lanes>::write_content(byte_writer& out, const share& one) {
+    write_value(out, one.key);
+    for (const std::size_t lane : {up, down}) {
+        const std::uint64_t units = rest(one.total, lane);
+        out.write_varint(units);
+        out.write_varint(units > 0 ? one.total[total_of(lane)] : 0);
+    }
+}
+
+template <std::size_t Lanes>
+void share_table<Lanes>::read_numbers(byte_reader& in, numbers& found) {
     const std::size_t at = in.position();
     const std::uint64_t flags = in.read_varint(4 * bare_start_flag - 1, "flags of a replica");
     if ((flags & ~starts_flag) == 0) {
         byte_reader::fail_at(at, "a total above zero");
     }
-    numbers found{};
+#pragma GCC unroll 8
     for (std::size_t index = 0; index < 2 * Lanes; ++index) {
         if ((flags >> index & 1) == 0) {
             continue;
@@ -448,7 +506,8 @@ typename share_table<Lanes>::numbers share_table<Lanes>::read_numbers(byte_reade
         }
     }
     bool has_start = false;
-    for (const std::size_t lane : {up, down}) {
+#pragma GCC unroll 2
+    for (std::size_t lane = up; lane <= down; ++lane) {
         const std::uint64_t total = found[total_of(lane)];
         if ((flags & bare_start_flag << lane) != 0) {
             if (total > 0) {
@@ -465,7 +524,6 @@ typename share_table<Lanes>::numbers share_table<Lanes>::read_numbers(byte_reade
     if ((flags & starts_flag) != 0 && !has_start) {
         byte_reader::fail_at(at, "a start other than 0, since its flag is set");
     }
-    return found;
 }
 
 template <std::size_t Lanes>
@@ -478,7 +536,9 @@ share_table<Lanes> share_table<Lanes>::read(byte_reader& in) {
         if (!made.shares_.empty() && replica <= previous) {
             byte_reader::fail_at(at, "replicas in ascending order, each once");
         }
-        made.shares_.append(replica, read_numbers(in));
+        numbers found{};
+        read_numbers(in, found);
+        made.shares_.append(replica, found);
         previous = replica;
     }
     return made;
