@@ -1,9 +1,11 @@
 // Clients cannot tell whether a key is packed.
+#include "../net/random_seed.hpp"
 #include "command_bench.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <random>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -26,6 +28,10 @@ std::vector<std::byte> end_turn(bench& peer) {
     peer.objects.sweep_pending();
     peer.objects.pack({});
     for (std::size_t index = 0; index < peer.objects.indices(); ++index) {
+        crdt::byte_writer content;
+        crdt::write_value(out, peer.objects.at(index).write_content(content));
+        out.write_raw(content.bytes());
+        crdt::write_value(out, peer.objects.at(index).has_garbage());
         peer.objects.at(index).write_state(out);
         crdt::write_value(out, peer.objects.at(index).is_expired(peer.clock.time * 1000));
     }
@@ -77,6 +83,58 @@ BOOST_AUTO_TEST_CASE(compact_and_full_forms_give_equal_bytes_and_replies_on_rand
         BOOST_TEST_REQUIRE((end_turn(compact) == end_turn(full)), "step " << step);
     }
     BOOST_TEST((compact.objects.at(0).is_packed() && !full.objects.at(0).is_packed()));
+}
+
+BOOST_AUTO_TEST_CASE(writes_and_joins_in_place_give_the_bytes_and_replies_of_unpacked_keys) {
+    const std::uint64_t seed = phoenix::net::testing::random_seed();
+    BOOST_TEST_INFO_SCOPE("seed " << seed);
+    std::mt19937_64 random(seed);
+    constexpr std::uint64_t incarnation = 1'800'000'000'000'000;
+    std::size_t in_place = 0;
+    for (int history = 0; history < 60; ++history) {
+        bench compact({1, incarnation}, {}, all_packed);
+        bench full({1, incarnation});
+        bench other({2, incarnation});
+        bench compact_follower({3, incarnation}, {}, all_packed);
+        bench full_follower({3, incarnation});
+        redis_value expected;
+        for (int step = 0; step < 30; ++step) {
+            do {
+                const std::string text(random() % 16 == 0 ? 990 + random() % 40 : random() % 40, '1');
+                const std::vector<std::vector<std::string_view>> rare{
+                    {"GET", "a"}, {"DEL", "a"}, {"INCR", "a"}, {"PEXPIRE", "a", "9"}, {"SADD", "a", "1"}};
+                const std::vector<std::string_view> usual =
+                    history % 3 == 0 ? rare[2] : std::vector<std::string_view>{"SET", "a", text};
+                const std::vector<std::string_view>& request =
+                    random() % 16 == 0 ? rare[random() % 5] : usual;
+                BOOST_TEST_REQUIRE(compact(request) == full(request));
+            } while (random() % 4 == 0);
+            if (random() % 24 == 0) {
+                other({"SET", "a", "other"});
+                compact.join(other);
+                full.join(other);
+            }
+            for (replication::stored_object* const each : compact.objects.sorted_pending()) {
+                in_place += each->is_packed() ? 1U : 0U;
+                crdt::byte_writer delta;
+                each->write_pending(delta);
+                expected.join(crdt::decode<redis_value>(delta.bytes()));
+                for (bench* const follower : {&compact_follower, &full_follower}) {
+                    follower->objects.join(each->type().id(), "a", delta.bytes());
+                    crdt::byte_writer state;
+                    follower->objects.at(0).write_state(state);
+                    BOOST_TEST_REQUIRE((state.take() == crdt::encode(expected)));
+                }
+            }
+            BOOST_TEST_REQUIRE((end_turn(compact) == end_turn(full)));
+            BOOST_TEST_REQUIRE((end_turn(compact_follower) == end_turn(full_follower)));
+            BOOST_TEST_REQUIRE(compact_follower({"DBSIZE"}) == full_follower({"DBSIZE"}));
+            if (full.objects.size() > 0 && full.objects.at(0).is_removed() && step % 2 == 0) {
+                BOOST_TEST_REQUIRE(compact.objects.collect(0) == full.objects.collect(0));
+            }
+        }
+    }
+    BOOST_TEST(in_place > 100U);
 }
 
 BOOST_AUTO_TEST_CASE(scans_leave_keys_packed) {

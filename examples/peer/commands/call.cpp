@@ -95,8 +95,12 @@ void call::begin(steps work) {
 }
 
 void call::set(std::string_view key, std::string_view text, std::uint64_t deadline) {
+    const crdt::timestamp time = keys().stamp();
+    if (deadline == never && keys().replace_packed(key, text, time)) {
+        return;
+    }
     keys().replace(key, [&](redis_value::editor& value) {
-        value.set_string(text, keys().stamp(), owner_of(text));
+        value.set_string(text, time, owner_of(text));
         if (deadline != never) {
             value.set_deadline(deadline);
         }

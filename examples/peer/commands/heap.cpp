@@ -121,14 +121,14 @@ net::task<> trim_heap(net::loop* here) {
     constexpr std::size_t keys_max = 512;
     constexpr int default_fastbin_bytes = 128;
     const replication::object_table& all = objects.table();
-    std::array<std::unique_ptr<replication::stored_object>, keys_max> old;
+    std::array<std::unique_ptr<replication::unpacked_object>, keys_max> old;
     ::mallopt(M_MXFAST, 0);
     std::size_t index = all.find_present(from);
     try {
         for (std::size_t count = 0; count < keys_max && index != replication::no_index; ++count) {
             const replication::stored_object& object = all.at(index);
-            if (object.is_packed() || (&object.type() == objects.types().find<redis_value>() &&
-                                       is_small(*replication::state_view<redis_value>(object)))) {
+            if (!object.is_packed() && &object.type() == objects.types().find<redis_value>() &&
+                is_small(*replication::state_view<redis_value>(object))) {
                 old[count] = objects.relocate(index);
             }
             index = all.find_present(index + 1);

@@ -1,8 +1,8 @@
 // Measures the heap usage of the process, and returns free heap memory to the system.
 //
 // The system can take back only whole pages. After many deletions, free blocks lie between the remaining keys, and few
-// pages are entirely free. The peer then moves its small keys to new blocks, which closes these gaps. Redis calls this
-// active defragmentation.
+// pages are entirely free. The store closes the gaps between packed keys, and the peer moves its other small keys to
+// new blocks. Redis calls this active defragmentation.
 #pragma once
 
 #include <phoenix/net/loop.hpp>

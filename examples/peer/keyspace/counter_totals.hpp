@@ -26,6 +26,8 @@ namespace crdt = phoenix::crdt;
 /// One counter, as a replicated type (crdt/lattice.hpp).
 class counter_totals {
 public:
+    using plain_form = crdt::detail::share_table<3>::plain_form;
+
     /// Returns `base` plus all increments and decrements that were not reset, clamped to the range of std::int64_t.
     [[nodiscard]] std::int64_t value(std::int64_t base) const noexcept;
 
@@ -92,6 +94,8 @@ public:
     }
 
     void join(const counter_totals& theirs) { shares_.join(theirs.shares_); }
+
+    void join(const plain_form& theirs) { shares_.join(theirs); }
 
     [[nodiscard]] counter_totals delta_and_merge(const counter_totals& theirs);
     [[nodiscard]] counter_totals delta_since(const counter_totals& theirs) const;

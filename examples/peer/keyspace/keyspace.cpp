@@ -97,6 +97,15 @@ bool keyspace::remove(std::string_view key) {
 
 void keyspace::changed_remotely(const replication::stored_object& object) noexcept {
     try {
+        if (object.is_packed() && &object.type() == &type_) {
+            // The store leaves a changed object packed only if it was plain and still is, or if it is new. So note(),
+            // which would wait for memory, is needed only if the store has grown.
+            if (objects_noted_ != objects_.size()) {
+                note(object.index(), summary());
+                objects_noted_ = objects_.size();
+            }
+            return;
+        }
         const std::size_t before = expired_.size();
         note_object(object);
         swept_elsewhere_ += object.is_removed() && expired_.size() < before ? 1U : 0U;
@@ -106,6 +115,7 @@ void keyspace::changed_remotely(const replication::stored_object& object) noexce
 }
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
+    objects_noted_ = 0;
     // If the update after this object's last change failed, the counts may still include the object.
     if (object.index() < noted_.size()) {
         changed_remotely(object);
@@ -113,9 +123,12 @@ void keyspace::erasing(const replication::stored_object& object) noexcept {
 }
 
 void keyspace::note_object(const replication::stored_object& object) {
-    if (&object.type() == &type_) {
-        note(object.index(), summary(*value_view(object)));
+    if (&object.type() != &type_) {
+        return;
     }
+    replication::stored_object::state_buffer room;
+    const bool is_plain = object.is_packed() && type_.plain()->is_plain(object.encoded_state(room));
+    note(object.index(), is_plain ? summary() : summary(*value_view(object)));
 }
 
 bool keyspace::is_surely_visible(std::size_t index) const {
@@ -129,7 +142,7 @@ keyspace::item keyspace::at(std::size_t index) const {
     constexpr std::size_t distance = 16;
     if (const replication::stored_object* const later = objects_.table().find_at(index + distance)) {
         __builtin_prefetch(later);
-        __builtin_prefetch(later + 1);
+        __builtin_prefetch(later + 2);
     }
     const replication::stored_object& object = objects_.at(index);
     if (is_surely_visible(index) || &object.type() != &type_) {

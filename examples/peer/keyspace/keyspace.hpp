@@ -39,11 +39,12 @@ public:
     }
 
     /// Returns the text of most packed strings, and leaves them packed. For other keys, returns the result of find().
+    /// The text is valid until the next call.
     [[nodiscard]] std::variant<const redis_value*, std::string_view>
     find_or_peek(std::string_view key) const {
         const phoenix::replication::stored_object* const object = objects_.find_object(type_, key);
         if (object != nullptr && object->is_packed() && is_surely_visible(object->index())) {
-            if (const auto text = redis_value::peek_string(object->encoded_state())) {
+            if (const auto text = redis_value::peek_string(object->encoded_state(peeked_))) {
                 return *text;
             }
         }
@@ -74,6 +75,16 @@ public:
     void replace(std::string_view key, Edit&& edit) {
         check_start_anew(key);
         change<false>(key, std::forward<Edit>(edit));
+    }
+
+    /// Like replace() with set_string() alone, for a packed string that this peer wrote. Otherwise, returns false.
+    [[nodiscard]] bool replace_packed(std::string_view key, std::string_view text,
+                                      const crdt::timestamp& time) {
+        const auto set = [&](redis_value::plain_form& value, const crdt::used_numbers& start) {
+            return value.set_string(self(), start, text, time);
+        };
+        return text.size() < phoenix::replication::stored_object::packed_bytes_max &&
+               objects_.change_packed<redis_value>(type_, key, set);
     }
 
     /// Throws errc::provisional_time if the key is hidden by a time that may be wrong.
@@ -184,6 +195,9 @@ private:
     struct summary {
         explicit summary(const redis_value& value) : types(value.types()), deadline(value.deadline()) {}
 
+        /// The summary of a redis_value::plain_form.
+        summary() : types(1), deadline(never) {}
+
         friend bool operator==(const summary&, const summary&) = default;
 
         std::size_t types;
@@ -262,8 +276,11 @@ private:
     phoenix::replication::object_prefetcher ahead_{objects_.table()};
     const expiry_clock& clock_;
     client_clock clients_;
+    mutable phoenix::replication::stored_object::state_buffer peeked_;
     /// By index in the store.
     std::deque<noted_key> noted_;
+    /// The size of the store when a packed key was last noted; 0 if an object was erased since.
+    std::size_t objects_noted_ = 0;
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;

@@ -298,6 +298,14 @@ void redis_value::join(const redis_value& theirs) {
     fields_counted_.join(theirs.fields_counted_);
 }
 
+bool redis_value::join_plain(plain_form& delta) {
+    if (delta.is_string_) {
+        return content_.join_register(delta.string_, &slots::string);
+    }
+    counted_.join(delta.counter_);
+    return true;
+}
+
 redis_value redis_value::delta_and_merge(const redis_value& theirs) {
     redis_value fresh;
     fresh.content_ = content_.delta_and_merge(theirs.content_);
@@ -467,6 +475,48 @@ redis_value redis_value::read(crdt::byte_reader& in) {
         read_part(in, made.fields_counted_);
     }
     return made;
+}
+
+bool redis_value::plain_form::read(crdt::byte_reader& in) {
+    const std::uint64_t parts = in.read_varint();
+    is_string_ = parts == content_part;
+    return is_string_ ? string_.read(in) : parts == counter_part && counter_.read(in);
+}
+
+bool redis_value::plain_form::join(plain_form& delta) {
+    return is_string_ == delta.is_string_ &&
+           (is_string_ ? string_.join(delta.string_) : counter_.join(delta.counter_));
+}
+
+void redis_value::plain_form::write(crdt::byte_writer& out) const {
+    out.write_varint(is_string_ ? content_part : counter_part);
+    is_string_ ? string_.write(out) : counter_.write(out);
+}
+
+void redis_value::plain_form::write_content(crdt::byte_writer& out) const {
+    if (is_string_) {
+        string_.write_content(out);
+        out.write_varint(0); // the shares
+    } else {
+        out.write_varint(0); // the replicas of the slots
+        out.write_varint(0); // the filled slots
+        counter_.write_content(out);
+    }
+    out.write_varint(never);
+    out.write_varint(0); // the counters of fields
+}
+
+bool redis_value::plain_form::set_string(const crdt::replica_id& here, const crdt::used_numbers& start,
+                                         std::string_view text, const crdt::timestamp& time) noexcept {
+    crdt::detail::plain_dots& dots = string_.dots;
+    if (!is_string_ || dots.writer != here || dots.last < start.dots ||
+        dots.last == crdt::detail::max_counter) {
+        return false;
+    }
+    ++dots.last;
+    string_.time = time;
+    string_.value = text;
+    return true;
 }
 
 void redis_value::editor::start_anew() {

@@ -114,6 +114,7 @@ class redis_value {
 
 public:
     class editor;
+    class plain_form;
 
     /// A peer applies these for its replication clients (operation_commands.hpp).
     using operation = redis_operations::any;
@@ -207,6 +208,7 @@ public:
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.
 
     void join(const redis_value& theirs);
+    [[nodiscard]] bool join_plain(plain_form& delta);
     [[nodiscard]] redis_value delta_and_merge(const redis_value& theirs);
     [[nodiscard]] bool leq(const redis_value& theirs) const;
     [[nodiscard]] bool is_bottom() const noexcept;
@@ -242,6 +244,34 @@ private:
     /// The total at which this replica's new shares of a counter start (crdt/detail/share_table.hpp).
     std::uint64_t above_ = 0;
     content content_;
+};
+
+/// A key that is only a string or only a counter, and has one writer (crdt/detail/plain_form.hpp). It has no stored
+/// deadlines, and so it never expires.
+class redis_value::plain_form {
+public:
+    [[nodiscard]] bool read(crdt::byte_reader& in);
+    [[nodiscard]] bool join(plain_form& delta);
+    void write(crdt::byte_writer& out) const;
+    void write_content(crdt::byte_writer& out) const;
+
+    /// Like editor::set_string(), for a value with this start(). Returns false unless `here` wrote the present string.
+    /// `text` must outlive the form.
+    [[nodiscard]] bool set_string(const crdt::replica_id& here, const crdt::used_numbers& start,
+                                  std::string_view text, const crdt::timestamp& time) noexcept;
+
+    /// Leaves only the delta of set_string(): the new dot, and the one that it has replaced.
+    void keep_last_change() noexcept { string_.dots.first = string_.dots.last - 1; }
+
+private:
+    friend redis_value;
+
+    /// The bit of the string among the fields of redis_slots.
+    static constexpr std::uint64_t string_slot = 1;
+
+    bool is_string_ = false;
+    crdt::detail::plain_register<crdt::shared_string, string_slot> string_;
+    counter_totals::plain_form counter_;
 };
 
 /// The mutators of a value, called on behalf of one replica.
@@ -306,7 +336,8 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 }
 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
-              crdt::attributable<redis_value> && crdt::sliceable<redis_value>);
+              crdt::attributable<redis_value> && crdt::sliceable<redis_value> &&
+              crdt::detail::has_plain_form<redis_value>);
 
 /// Registers redis_value as version 2 of the type "redis_value".
 void add_redis_value(phoenix::replication::type_registry& types,

@@ -251,7 +251,7 @@ private:
         }
         found.type = type->name();
         const auto lacks_part = [&](const codec::object_copy& one, const codec::object_copy& other) {
-            const std::unique_ptr<stored_object> joined = type->create(known.key);
+            const std::unique_ptr<unpacked_object> joined = type->create(known.key);
             if (!one.state.empty()) {
                 joined->join(one.state, nullptr);
             }

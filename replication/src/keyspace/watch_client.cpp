@@ -203,7 +203,7 @@ private:
     void begin_key(subscriber& added) {
         const replication::detail::follow_request& request = added.request;
         const stored_object* const found = objects_.find_object(*request.type, request.key);
-        const std::unique_ptr<stored_object> bottom = request.type->create(request.key);
+        const std::unique_ptr<unpacked_object> bottom = request.type->create(request.key);
         const stored_object& object = found != nullptr ? objects_.unpack(found->index()) : *bottom;
         const std::uint64_t now = objects_.wall_time();
         change_feed& changes = subscribers_.changes();

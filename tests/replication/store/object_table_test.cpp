@@ -15,7 +15,7 @@ BOOST_AUTO_TEST_CASE(places_are_reused_lowest_first_and_searches_skip_the_free_o
     const object_type& type = types.at<crdt::pn_counter>();
     object_table all;
     for (std::uint64_t i = 0; i < 300; ++i) {
-        all.set_changed(all.find_or_create(type, std::to_string(i)).object, i + 1);
+        all.set_changed(all.create(type, std::to_string(i)), i + 1);
     }
     all.set_removed(all.at(200), true);
     for (std::size_t index = 0; index < 300; ++index) {
@@ -32,7 +32,7 @@ BOOST_AUTO_TEST_CASE(places_are_reused_lowest_first_and_searches_skip_the_free_o
     BOOST_TEST(all.find_removed(201) == no_index);
     BOOST_TEST(all.find_changed(0, 201) == 250U);
     BOOST_TEST(all.removed_bytes() == type.object_bytes() + 3);
-    BOOST_TEST(all.find_or_create(type, "new").object.index() == 0U);
+    BOOST_TEST(all.create(type, "new").index() == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,4 +1,5 @@
 // The compact form of objects: it saves memory, and changes no result.
+#include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/types.hpp>
 #include <phoenix/replication/unstable.hpp>
@@ -8,6 +9,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <array>
 #include <random>
 #include <string>
@@ -23,6 +25,9 @@ using namespace std::chrono_literals;
 using timed_set = stored_type<replication::set<std::string>>;
 using timed_counter = stored_type<replication::counter>;
 using encoding = std::vector<std::byte>;
+
+/// Takes eight bytes, like a real one.
+constexpr std::uint64_t packing_incarnation = 1'800'000'000'000'000;
 
 const type_registry& packed_types() {
     static const type_registry made = [] {
@@ -51,7 +56,7 @@ std::size_t count_unpacked(const object_store& objects) {
 
 struct packing_store : object_store {
     packing_store(std::size_t least, std::size_t most, node_id id = 1)
-        : object_store(packed_types(), {id, 10},
+        : object_store(packed_types(), {id, packing_incarnation},
                        {.clock = {}, .unpacked_objects_min = least, .unpacked_objects_max = most}) {}
 
     template <class T, class Edit>
@@ -98,9 +103,9 @@ struct packing_store : object_store {
                 crdt::byte_writer visible;
                 crdt::byte_writer digest;
                 out.write_string(object->key());
-                for (const bool each :
-                     {object->write_content(visible), object->write_digest(1, digest), object->is_removed(),
-                      object->has_garbage(), object->is_expired(50), object->has_writes_of({2, 10})}) {
+                for (const bool each : {object->write_content(visible), object->write_digest(1, digest),
+                                        object->is_removed(), object->has_garbage(), object->is_expired(50),
+                                        object->has_writes_of({2, packing_incarnation})}) {
                     crdt::write_value(out, each);
                 }
                 out.write_raw(visible.bytes());
@@ -180,25 +185,34 @@ BOOST_AUTO_TEST_CASE(compact_and_full_forms_give_equal_bytes_and_results_on_rand
     BOOST_TEST(packed > 6000U);
 }
 
-BOOST_AUTO_TEST_CASE(the_working_set_is_small_during_a_load_and_follows_the_demand_within_its_limits) {
+BOOST_AUTO_TEST_CASE(the_working_set_grows_only_if_that_avoids_conversions) {
     packing_store objects(10, 300);
-    const auto count_all = [&](std::size_t keys) {
-        for (std::size_t key = 0; key < keys; ++key) {
-            objects.count(key);
+    const auto count_all = [&](std::size_t keys, int rounds) {
+        for (std::size_t each = 0; each < keys * rounds; ++each) {
+            objects.count(each % keys);
             objects.rest();
         }
     };
-    count_all(1000);
+    count_all(1000, 3);
     BOOST_TEST(count_unpacked(objects) == 10U);
-    count_all(200);
-    BOOST_TEST(count_unpacked(objects) == 210U);
-    count_all(1000);
-    BOOST_TEST(count_unpacked(objects) == 300U);
+    std::mt19937 random(1);
+    for (int each = 0; each < 3000; ++each) {
+        objects.count(random() % 1000);
+        objects.rest();
+    }
+    BOOST_TEST(count_unpacked(objects) < 30U);
+    count_all(200, 4);
+    for (std::size_t index = 0; index < 200; ++index) {
+        BOOST_TEST_REQUIRE(!objects.at(index).is_packed());
+    }
+    count_all(290, 4);
+    count_all(400, 4);
+    BOOST_TEST(count_unpacked(objects) <= 300U);
     for (net::monotonic_time due = objects.now; due != net::no_deadline; due = objects.pack(objects.now)) {
         objects.now = due;
     }
     BOOST_TEST(count_unpacked(objects) == 10U);
-    for (std::size_t index = 0; index < 1000; ++index) {
+    for (std::size_t index = 1000; index-- > 0;) {
         objects.remove(objects.use(objects.at(index)).index());
         objects.rest();
     }
@@ -244,18 +258,19 @@ BOOST_AUTO_TEST_CASE(an_object_is_not_packed_while_it_is_large_or_has_unsent_cha
 
 BOOST_AUTO_TEST_CASE(reads_keep_fewer_objects_unpacked_if_these_are_larger) {
     packing_store objects(40, 40);
-    for (std::size_t each = 0; each < 4000; ++each) {
-        objects.add("set " + std::to_string(each / 100), std::to_string(each % 100));
-    }
     for (std::size_t key = 0; key < 100; ++key) {
         objects.count(key);
     }
-    objects.rest();
-    BOOST_TEST(count_unpacked(objects) == 40U);
-    for (std::size_t key = 0; key < 40; ++key) {
-        BOOST_TEST(objects.read<timed_set>("set " + std::to_string(key)).value().size() == 100U);
+    for (std::size_t each = 0; each < 4000; ++each) {
+        objects.add("set " + std::to_string(each / 100), std::to_string(each % 100));
     }
     objects.rest();
+    BOOST_TEST(count_unpacked(objects) == 40U);
+    // The second read of a set shows that it is in demand.
+    for (std::size_t each = 0; each < 120; ++each) {
+        BOOST_TEST(objects.read<timed_set>("set " + std::to_string(each / 3)).value().size() == 100U);
+        objects.rest();
+    }
     BOOST_TEST(count_unpacked(objects) <= 10U);
 }
 
@@ -264,7 +279,7 @@ BOOST_AUTO_TEST_CASE(relocating_and_dropping_leave_objects_packed) {
     objects.add("basket", "tea");
     objects.rest();
     const encoding before = objects.describe();
-    BOOST_TEST((objects.relocate(0) != nullptr));
+    BOOST_TEST((objects.relocate(0) == nullptr));
     BOOST_TEST((objects.at(0).is_packed() && objects.describe() == before));
     objects.drop_all();
     BOOST_TEST((objects.at(0).is_packed() && objects.read<timed_set>("basket").is_bottom()));
@@ -279,8 +294,8 @@ BOOST_AUTO_TEST_CASE(a_packed_object_with_unreadable_bytes_has_other_content_and
     crdt::byte_writer before;
     crdt::byte_writer after;
     object.write_content(before);
-    reinterpret_cast<std::byte*>(
-        const_cast<stored_object*>(&object))[object.block_bytes() - state.size()] = {};
+    // The state follows the key.
+    std::fill_n(const_cast<char*>(object.key().data()) + object.key().size(), 8, '\xff');
     object.write_content(after);
     BOOST_TEST((before.take() != after.take()));
     BOOST_CHECK_THROW((void)objects.find<timed_set>("basket"), crdt::decode_error);
@@ -296,7 +311,75 @@ BOOST_AUTO_TEST_CASE(memory_per_key) {
         objects.count(key);
         objects.rest();
     }
-    BOOST_TEST(net::testing::heap_in_use_bytes() < before + keys * 128);
+    BOOST_TEST(net::testing::heap_in_use_bytes() < before + keys * 72);
+}
+
+BOOST_AUTO_TEST_CASE(a_changed_object_returns_to_its_block) {
+    packing_store objects(0, 0);
+    objects.count(0);
+    objects.rest();
+    const stored_object* const block = &objects.at(0);
+    objects.count(0);
+    objects.rest();
+    BOOST_TEST(&objects.at(0) == block);
+}
+
+BOOST_AUTO_TEST_CASE(memory_returns_after_scattered_objects_were_erased) {
+    constexpr std::size_t keys = 6000;
+    packing_store objects(0, 0);
+    const std::string element(200, 'e');
+    for (std::size_t key = 0; key < keys; ++key) {
+        objects.add(std::to_string(key), element);
+        objects.rest();
+    }
+    const std::size_t full = net::testing::heap_in_use_bytes();
+    for (std::size_t index = 0; index < keys; ++index) {
+        if (index % 10 != 0) {
+            objects.remove(index);
+            objects.send();
+            objects.retire(index);
+            objects.send();
+            BOOST_TEST_REQUIRE(objects.collect(index));
+        } else if (index % 100 == 0) {
+            // The block of an unpacked object may move, too.
+            static_cast<void>(objects.unpack(index));
+            objects.publish(index, objects.at(index));
+            objects.pack(objects.now);
+        }
+    }
+    objects.rest();
+    BOOST_TEST(net::testing::heap_in_use_bytes() + keys * element.size() * 8 / 10 < full);
+    for (std::size_t key = 0; key < keys; key += 10) {
+        BOOST_TEST_REQUIRE(objects.read<timed_set>(std::to_string(key)).value().contains(element));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(states_with_any_prefixes_and_repeats_keep_their_bytes) {
+    std::mt19937 random(1);
+    type_registry types;
+    types.add<crdt::grow_set<std::string>>();
+    const std::uint64_t type = types.all().front()->id();
+    object_store objects(types, {1, 1}, {.unpacked_objects_min = 0, .unpacked_objects_max = 0});
+    std::vector<encoding> states;
+    for (std::size_t index = 0; index < 2000; ++index) {
+        std::string text;
+        for (std::size_t parts = random() % 12; parts > 0; --parts) {
+            text.append(random() % 8 == 0 ? random() % 300 : random() % 3, 'x');
+            text.append(7, static_cast<char>(0x80 + random() % (1 + index % 2 * 100))).push_back('\1');
+        }
+        crdt::grow_set<std::string> state;
+        static_cast<void>(state.add({1, 1}, text));
+        const std::string key = std::to_string(index) + std::string(random() % 300, 'k');
+        objects.join(type, key, std::span(states.emplace_back(crdt::encode(state))));
+        objects.pack({});
+        BOOST_TEST_REQUIRE(objects.at(index).key() == key);
+        BOOST_TEST_REQUIRE(objects.at(index).is_packed() ==
+                           (states.back().size() <= stored_object::packed_bytes_max &&
+                            key.size() <= stored_object::packed_key_bytes_max));
+    }
+    for (std::size_t index = 0; index < states.size(); ++index) {
+        BOOST_TEST_REQUIRE((encoding_of(objects.at(index)) == states[index]));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_restarts) {
@@ -327,8 +410,9 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
     auto first = one->open<replication::counter>("0");
     first.expire_after(90s);
     here.world.run_for(1s);
-    for (int key = 1; key < 20; ++key) {
-        BOOST_TEST(one->open<replication::counter>(std::to_string(key))->value() == 1);
+    for (int each = 3; each < 60; ++each) {
+        BOOST_TEST(one->open<replication::counter>(std::to_string(each % 19 + 1))->value() == 1);
+        unstable::objects(*one).pack({});
     }
     std::int64_t seen = 0;
     const subscription watching = one->on_change([&](const replication::change& event) {

@@ -353,7 +353,7 @@ private:
     [[nodiscard]] static bool has_delta(const operation_call& input) {
         const stored_object* const found =
             input.objects.find_object(input.objects.types().at<T>(), input.key);
-        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
+        return found != nullptr && typed_object<T>::has_delta(*found);
     }
 
     template <class T>
@@ -362,7 +362,7 @@ private:
         if (input.objects.types().find<stored_type<T>>() != &type) {
             return std::nullopt;
         }
-        return object<T>(input.objects, input.changes, std::string(input.key)).expire_at(time);
+        return object<T>(input.objects, input.changes, input.key).expire_at(time);
     }
 
     /// Calls change(state, delta) with a new delta, which shows whether an exception has come before the first change.
@@ -402,7 +402,7 @@ private:
                             "a lifetime needs a counter, set, map, value or crdt::expiring");
             }
             const bool had_delta = has_delta<stored>(input);
-            object<T> target(input.objects, input.changes, std::string(input.key));
+            object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
             change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
                 body(input.objects, state, delta, argument);

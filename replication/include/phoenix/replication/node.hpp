@@ -147,9 +147,9 @@ public:
 
     /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
     template <detail::checked_crdt T>
-    [[nodiscard]] object<T> open(std::string key) {
+    [[nodiscard]] object<T> open(std::string_view key) {
         type_registry::declare_opened<T>();
-        return object<T>(objects_, changes_, std::move(key), this);
+        return object<T>(objects_, changes_, key, this);
     }
 
     /// Returns up to `limit` keys that begin with `prefix`, of objects of type T that are neither removed nor expired.

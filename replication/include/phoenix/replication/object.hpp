@@ -34,6 +34,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -85,9 +86,8 @@ template <detail::checked_crdt Value, class T = stored_type<Value>>
 class object {
 public:
     /// Throws errc::unknown_type if T is not registered. `store`, `changes` and `owner` must outlive the handle.
-    object(object_store& store, change_feed& changes, std::string key, node* owner = nullptr)
-        : store_(&store), changes_(&changes), owner_(owner), type_(&store.types().at<T>()),
-          key_(std::move(key)) {}
+    object(object_store& store, change_feed& changes, std::string_view key, node* owner = nullptr)
+        : store_(&store), changes_(&changes), owner_(owner), type_(&store.types().at<T>()), key_(key) {}
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
@@ -256,7 +256,7 @@ private:
     /// True if the object has local changes that are not in a batch yet.
     [[nodiscard]] bool has_delta() const {
         const stored_object* const found = store().find_object(*type_, key_);
-        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
+        return found != nullptr && typed_object<T>::has_delta(*found);
     }
 
     /// Returns the store, prepared for a quick lookup of this object.
@@ -295,8 +295,10 @@ private:
     template <class Update>
     void update_expiring(Update&& update) {
         check_time();
-        store().template change_object<T>(key_, [&](T& all, T& pending) {
-            all.update(store_->self(), store_->wall_time(), pending, std::forward<Update>(update));
+        store_->template change_object<T>(*type_, key_, &index_, [&](T& all, T& pending) {
+            // Without a deadline, the time does not matter.
+            const std::uint64_t now = all.deadline() != UINT64_MAX ? store_->wall_time() : 0;
+            all.update(store_->self(), now, pending, std::forward<Update>(update));
         });
     }
 

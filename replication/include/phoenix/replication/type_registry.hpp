@@ -24,6 +24,7 @@
 #include <phoenix/replication/detail/advice.hpp>
 #include <phoenix/replication/detail/reflection.hpp>
 #include <phoenix/replication/detail/shape.hpp>
+#include <phoenix/replication/detail/store/plain_codec.hpp>
 #include <phoenix/replication/detail/store/type_conversion.hpp>
 #include <phoenix/replication/detail/store/typed_object.hpp>
 
@@ -86,6 +87,7 @@ public:
     struct traits {
         detail::cpp_type tag;
         std::size_t object_bytes;
+        const plain_codec* plain;
         bool has_fields;
         bool is_foldable;
         bool keeps_rights;
@@ -117,6 +119,9 @@ public:
 
     /// The size of an object in memory, not counting its key or any state on the heap.
     [[nodiscard]] std::size_t object_bytes() const noexcept { return traits_.object_bytes; }
+
+    /// Null if the type has no plain form.
+    [[nodiscard]] const plain_codec* plain() const noexcept { return traits_.plain; }
 
     [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
 
@@ -151,7 +156,7 @@ public:
     /// Null if previous_id() is 0.
     [[nodiscard]] const type_conversion* conversion() const noexcept { return conversion_.get(); }
 
-    [[nodiscard]] virtual std::unique_ptr<stored_object> create(std::string_view key) const = 0;
+    [[nodiscard]] virtual std::unique_ptr<unpacked_object> create(std::string_view key) const = 0;
 
     /// Returns an empty `typed_delta`, in which the changes to an object of this type can be collected.
     [[nodiscard]] virtual std::unique_ptr<object_delta> create_delta() const = 0;
@@ -304,8 +309,8 @@ private:
     public:
         using object_type::object_type;
 
-        [[nodiscard]] std::unique_ptr<stored_object> create(std::string_view key) const override {
-            return std::unique_ptr<stored_object>(new typed_object<T>(*this, key));
+        [[nodiscard]] std::unique_ptr<unpacked_object> create(std::string_view key) const override {
+            return std::unique_ptr<unpacked_object>(new typed_object<T>(*this, key));
         }
 
         [[nodiscard]] std::unique_ptr<object_delta> create_delta() const override {
@@ -336,6 +341,7 @@ private:
         using part = typename detail::restored_part<state>::type;
         const object_type::traits traits{object_type::tag_of<state>(),
                                          sizeof(typed_object<state>),
+                                         plain_codec_of<state>(),
                                          crdt::has_extensible_fields<content>,
                                          crdt::foldable<state>,
                                          crdt::keeps_rights<state>,

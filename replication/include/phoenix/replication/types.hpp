@@ -82,6 +82,8 @@ public:
         return folding_counter::delta_and_merge(theirs);
     }
 
+    [[nodiscard]] bool join_plain(plain_form& delta) { return folding_counter::join_plain(delta); }
+
     [[nodiscard]] static counter read(crdt::byte_reader& in) { return folding_counter::read(in); }
 };
 
@@ -105,6 +107,7 @@ public:
     static constexpr bool is_expiring = true;
 
     using operations = typename content::operations;
+    using plain_form = crdt::detail::plain_register<detail::valid_value<Value>>;
 
     class timed_editor {
     public:
@@ -137,6 +140,9 @@ public:
     [[nodiscard]] Value get_or(const Value& fallback) const { return empty() ? fallback : *get(); }
 
     [[nodiscard]] bool empty() const noexcept { return this->is_removed(); }
+
+    /// Called by the node: see crdt/detail/plain_form.hpp.
+    [[nodiscard]] bool join_plain(plain_form& delta) { return this->join_register(delta); }
 };
 
 /// A map in which each key behaves like a `value`. For values that merge, such as counters, use crdt::or_map.

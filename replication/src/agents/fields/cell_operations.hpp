@@ -47,9 +47,9 @@ public:
 
     void apply_to_cell(const cell_change& context) override {
         // A new deadline must not revive an expired value, or pass to the next one.
-        was_applied_ = context.before != nullptr &&
-                       !(added_.deadline &&
-                         (context.before->shows_nothing() || context.before->is_expired(context.now)));
+        was_applied_ =
+            context.before != nullptr &&
+            !(added_.deadline && (context.before->is_removed() || context.before->is_expired(context.now)));
         if (was_applied_) {
             slot_.definition().cells->amend(context.store, slot_.key(), added_);
         }

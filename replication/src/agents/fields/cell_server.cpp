@@ -32,7 +32,7 @@ constexpr std::size_t steps_per_decoding = 4;
 }
 
 [[nodiscard]] std::string start_of_new_cell(const object_store& store, const object_type& type) {
-    const std::unique_ptr<stored_object> fresh = type.create({});
+    const std::unique_ptr<unpacked_object> fresh = type.create({});
     fresh->start_above(store.erased_numbers());
     return start_of(*fresh);
 }

@@ -24,9 +24,9 @@ constexpr std::size_t changes_per_loan = 256;
 
 // --- Reads.
 
-std::unique_ptr<stored_object> remote_cell::decode(encoded_view state, encoded_view start) const {
-    std::unique_ptr<stored_object> made = field_.stored->create(cell_.key());
-    static_cast<unpacked_object&>(*made).read_packed(state, start);
+std::unique_ptr<unpacked_object> remote_cell::decode(encoded_view state, encoded_view start) const {
+    std::unique_ptr<unpacked_object> made = field_.stored->create(cell_.key());
+    made->read_packed(state, start);
     return made;
 }
 

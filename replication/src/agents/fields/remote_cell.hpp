@@ -83,14 +83,14 @@ private:
     [[nodiscard]] change_list run_steps();
     [[nodiscard]] cell_commit take_delta(const cell_report& loan);
     void note_commit(const cell_commit& sent, const cell_version& after);
-    [[nodiscard]] std::unique_ptr<stored_object> decode(encoded_view state, encoded_view start = {}) const;
+    [[nodiscard]] std::unique_ptr<unpacked_object> decode(encoded_view state, encoded_view start = {}) const;
 
     field_context& context_;
     const field_definition& field_;
     field_cell& cell_;
 
     /// Contains only changes that a replica has applied. Requests prefer the node that `version_` names.
-    std::unique_ptr<stored_object> object_;
+    std::unique_ptr<unpacked_object> object_;
     cell_version version_;
     std::uint64_t revision_ = 0;
     causal_token token_;

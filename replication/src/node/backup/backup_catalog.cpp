@@ -19,9 +19,9 @@ constexpr const char* needs_traits = "it needs restore_traits";
     return target.objects.write_again(saved) ? "" : needs_traits;
 }
 
-[[nodiscard]] std::unique_ptr<stored_object> decode_saved(const object_type& type,
-                                                          const saved_object& saved) {
-    std::unique_ptr<stored_object> copy = type.create(saved.key);
+[[nodiscard]] std::unique_ptr<unpacked_object> decode_saved(const object_type& type,
+                                                            const saved_object& saved) {
+    std::unique_ptr<unpacked_object> copy = type.create(saved.key);
     if (saved.type == type.id()) {
         copy->join(saved.state, nullptr);
     } else {
@@ -77,7 +77,7 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
             ++counts.skipped["a type that a replica does not know"];
             continue;
         }
-        const std::unique_ptr<stored_object> copy = decode_saved(*type, saved);
+        const std::unique_ptr<unpacked_object> copy = decode_saved(*type, saved);
         const stored_object* const found = store.find_object(*type, saved.key);
         if (type->is_restorable()) {
             object_restorers.try_emplace(type->id(), write_by_traits, type->is_restore_idempotent());

@@ -41,7 +41,7 @@ public:
 private:
     std::optional<codec::copy_entry> partial_;
     /// The slices that are to replace an object; null if there are none.
-    std::unique_ptr<stored_object> staged_;
+    std::unique_ptr<unpacked_object> staged_;
 };
 
 } // namespace phoenix::replication

@@ -108,7 +108,7 @@ copy_source::encoding copy_source::delta_since(const stored_object& object, std:
     }
     crdt::byte_writer out(crdt::large_strings::shared);
     object.write_pending(out);
-    const std::unique_ptr<stored_object> sum = object.type().create({});
+    const std::unique_ptr<unpacked_object> sum = object.type().create({});
     // Without `delta`, each join would replace the state of an object that is in no store.
     const std::unique_ptr<object_delta> delta = object.type().create_delta();
     sum->join_if_new(out.split_off(), delta.get());

@@ -19,13 +19,14 @@ bool are_intact(std::span<const codec::frame> frames, std::size_t bytes) noexcep
 }
 
 entry_prefetcher::entry_prefetcher(const object_store& objects, const codec::entries_view& entries) noexcept
-    : types_(objects.types()), objects_(objects.table()), next_(entries.begin()), end_(entries.end()) {
-    for (std::size_t left = object_prefetcher::capacity; left > 0 && next_ != end_; --left) {
+    : types_(objects.types()), objects_(objects.table()), next_(entries.begin()), end_(entries.end()),
+      is_needed_(objects.table().gains_by_prefetching()) {
+    for (std::size_t left = is_needed_ ? object_prefetcher::capacity : 0; left > 0 && next_ != end_; --left) {
         announce_next();
     }
 }
 
-void entry_prefetcher::advance() noexcept {
+void entry_prefetcher::load_ahead() noexcept {
     objects_.advance();
     if (next_ != end_) {
         announce_next();

@@ -46,15 +46,21 @@ public:
     entry_prefetcher(const object_store& objects, const codec::entries_view& entries) noexcept;
 
     /// Must be called before each entry is handled.
-    void advance() noexcept;
+    void advance() noexcept {
+        if (is_needed_) {
+            load_ahead();
+        }
+    }
 
 private:
+    void load_ahead() noexcept;
     void announce_next() noexcept;
 
     const type_registry& types_;
     object_prefetcher objects_;
     codec::entries_view::iterator next_;
     codec::entries_view::iterator end_;
+    bool is_needed_;
 };
 
 /// Joins one batch, atomic or not. Its functions throw std::system_error, with the type and key of an invalid entry.

@@ -32,7 +32,7 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
     try {
         if (const std::uint64_t deadline = object.deadline(); deadline != never && !object.is_removed()) {
             waiting_.set(object.index(), deadline);
-        } else {
+        } else if (waiting_.size() > 0) {
             waiting_.erase(object.index());
         }
     } catch (const std::bad_alloc&) {

@@ -14,7 +14,7 @@ namespace {
 /// The pause after a pass, as a multiple of its duration. Each kind of pass thus takes at most 3 % of a processor.
 constexpr int pause_per_pass = 32;
 /// The same, for passes that only feed the status.
-constexpr int pause_per_status_pass = 256;
+constexpr int pause_per_status_pass = 1024;
 constexpr std::size_t census_objects_per_turn = 4096;
 constexpr net::nanoseconds census_turn_max = std::chrono::microseconds(250);
 /// A smaller object is measured in about the time that it takes to read the clock.
@@ -31,9 +31,12 @@ constexpr std::size_t size_unit_bytes = 16;
 
 std::size_t memory_of(const stored_object& object) {
     // The entries in the indexes by name, by number and for repairs; and by deadline, which such a type may have.
-    const std::size_t index_bytes = object.type().is_expirable() ? 64 : 56;
-    const std::size_t own_bytes = object.block_bytes() + (object.is_packed() ? 0 : object.key().size());
-    return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
+    const std::size_t index_bytes = object.type().is_expirable() ? 56 : 48;
+    if (object.is_packed()) {
+        return index_bytes + object.block_bytes();
+    }
+    return index_bytes + sizeof(void*) + crdt::heap_meter::block(object.block_bytes() + object.key().size()) +
+           object.heap_bytes({});
 }
 
 memory_census::memory_census(net::loop& loop, object_store& objects, replicator& delta,
@@ -267,7 +270,7 @@ std::size_t memory_census::garbage_in(const stored_object& object) const {
     if (const std::size_t all = object.heap_bytes({}); all > copied_bytes_max) {
         return all - std::min(all, object.heap_bytes({.counts_garbage = false}));
     }
-    const std::unique_ptr<stored_object> copy = object.has_garbage() ? object.clone() : nullptr;
+    const std::unique_ptr<unpacked_object> copy = object.has_garbage() ? object.clone() : nullptr;
     if (copy == nullptr) {
         return 0;
     }

@@ -52,7 +52,7 @@ bool repeated_removals::serve(bool must_wait) {
 }
 
 std::size_t repeated_removals::repeat(std::size_t index) {
-    const std::unique_ptr<stored_object> removals = context_.objects.at(index).part_of({});
+    const std::unique_ptr<unpacked_object> removals = context_.objects.at(index).part_of({});
     if (removals == nullptr || !removals->has_garbage()) {
         return 0;
     }

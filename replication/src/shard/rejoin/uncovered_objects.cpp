@@ -134,7 +134,7 @@ std::size_t uncovered_objects::publish(std::size_t index) {
         return 0;
     }
     const auto writers = marks_.writers_to_hand_over();
-    const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
+    const std::unique_ptr<unpacked_object> part = writers ? found->part_of(*writers) : nullptr;
     const stored_object& object = part ? *part : *found;
     context_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state(crdt::large_strings::shared);

@@ -34,7 +34,7 @@ std::size_t content_hasher::advance(const stored_object& object, std::size_t byt
 }
 
 std::size_t content_hasher::take_slice(const stored_object& object) {
-    const std::unique_ptr<stored_object> slice = object.slice(cursor_);
+    const std::unique_ptr<unpacked_object> slice = object.slice(cursor_);
     const bool is_scanning = cursor_.scan_position != 0;
     crdt::byte_writer out(crdt::large_strings::shared);
     content_ = !is_scanning && slice->write_content(out) ? out.split_off() : crdt::byte_rope();

@@ -213,7 +213,7 @@ void merkle_tree::attach(std::size_t slot, std::uint64_t key) {
         leaf = &(*leaf->children)[child_index(key, bits)];
     }
     if (leaf->slots.size() == leaf->slots.capacity()) {
-        leaf->slots.reserve(leaf_capacity(leaf->slots.size() + 1 + leaf->slots.size() / 8));
+        leaf->slots.reserve(leaf_capacity(leaf->slots.size() + 1));
     }
     leaf->slots.push_back(static_cast<std::uint32_t>(slot));
     home.words[slot % page_slots * entry_words_] = key;

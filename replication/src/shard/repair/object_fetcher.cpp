@@ -25,7 +25,7 @@ constexpr std::size_t objects_a_request = 512;
 
 /// Returns true if `theirs` contains all changes of `object`. Their values can still differ if one is damaged.
 [[nodiscard]] bool is_contained(const stored_object& object, std::span<const std::byte> theirs) {
-    const std::unique_ptr<stored_object> copy = object.type().create(object.key());
+    const std::unique_ptr<unpacked_object> copy = object.type().create(object.key());
     copy->join(theirs, nullptr);
     crdt::byte_writer mine;
     object.write_state(mine);
@@ -171,7 +171,7 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
     const bool is_known = known && objects_.at(*known).type().id() == copy.type;
     const bool is_corrupt = is_known && index_.is_corrupt(*known);
 
-    std::unique_ptr<stored_object> replacement;
+    std::unique_ptr<unpacked_object> replacement;
     std::optional<slice_assembly> assembly;
     // Freeing a large collection at once would stall the loop.
     const scope_exit at_end([&] {
@@ -218,7 +218,7 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
     co_return result;
 }
 
-net::task<bool> object_fetcher::lacks_local_changes(stored_object& replacement, std::uint64_t type) {
+net::task<bool> object_fetcher::lacks_local_changes(unpacked_object& replacement, std::uint64_t type) {
     for (crdt::slice_cursor cursor{crdt::slice_purpose::transfer}; !cursor.is_done;) {
         co_await host_.pause();
         const stored_object* const own = find_replaceable();

@@ -84,7 +84,7 @@ private:
     [[nodiscard]] net::task<outcome> join_slices(const codec::object_copy& copy,
                                                  const std::deque<std::byte>& slices);
     /// Stages the local copy into `replacement`, one slice in each turn. Returns true if that has added anything.
-    [[nodiscard]] net::task<bool> lacks_local_changes(stored_object& replacement, std::uint64_t type);
+    [[nodiscard]] net::task<bool> lacks_local_changes(unpacked_object& replacement, std::uint64_t type);
     /// Returns the local copy; null if there is none, or if it has changed after `settled_`.
     [[nodiscard]] const stored_object* find_replaceable() const;
 

@@ -470,7 +470,7 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
         }
     }
     if (has_event) {
-        const std::unique_ptr<stored_object> erased =
+        const std::unique_ptr<unpacked_object> erased =
             stored == nullptr ? next.type->create(next.key) : nullptr;
         const stored_object& object = stored != nullptr ? *stored : *erased;
         const change event{object, next.here, next.elsewhere,

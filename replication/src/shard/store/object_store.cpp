@@ -87,17 +87,76 @@ object_store::object_store(const type_registry& types, const crdt::replica_id& s
 
 object_store::~object_store() = default;
 
-stored_object& object_store::find_or_create(const object_type& type, std::string_view key) {
-    const auto [object, is_new] = objects_.find_or_create(type, key);
-    if (is_new) {
-        object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
-        object.start_above(used_);
-    }
-    return object.is_used_ ? object : working_set_->use(object);
+unpacked_object& object_store::find_or_create(const object_type& type, std::string_view key) {
+    return use_or_create(objects_.find(type, key), type, key);
 }
 
-stored_object& object_store::begin_use(std::size_t index) const {
-    return working_set_->use(objects_.at(index));
+[[gnu::noinline]] unpacked_object& object_store::create(const object_type& type, std::string_view key) {
+    unpacked_object& object = objects_.create(type, key);
+    object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
+    object.start_above(used_);
+    return begin_use(object);
+}
+
+[[gnu::noinline]] unpacked_object& object_store::begin_use(stored_object& object) const {
+    return working_set_->use(object);
+}
+
+unpacked_object& object_store::begin_change(const object_type& type, std::string_view key,
+                                            std::size_t* hint) {
+    stored_object* const found = hint != nullptr ? objects_.find(type, key, *hint) : objects_.find(type, key);
+    unpacked_object& object = use_or_create(found, type, key);
+    note_pending(object);
+    note_change(object);
+    return object;
+}
+
+crdt::used_numbers object_store::start_of_packed(const stored_object& object) {
+    crdt::byte_reader in(packed_object::from(object).encoded_start());
+    return in.remaining() > 0 ? crdt::read_used_numbers(in) : crdt::used_numbers();
+}
+
+bool object_store::rewrite_locally(stored_object& object) {
+    if (rewritten_.size() > stored_object::packed_bytes_max) {
+        return false;
+    }
+    reserve_pending();
+    stored_object& changed = objects_.rewrite(object, rewritten_.bytes());
+    note_pending(changed);
+    note_change(changed);
+    for (change_observer* const each : observers_) {
+        each->changed_locally(changed);
+    }
+    return true;
+}
+
+[[gnu::noinline]] stored_object* object_store::join_packed(stored_object* found, const object_type& type,
+                                                           std::string_view key,
+                                                           std::span<const std::byte> delta) {
+    const plain_codec* const plain = type.plain();
+    if (plain == nullptr || delta.size() > stored_object::packed_bytes_max) {
+        return nullptr;
+    }
+    stored_object* changed = nullptr;
+    if (found == nullptr) {
+        // Only an unpacked object can tell whether it is watched, and can start above the numbers of erased ones.
+        const packed_contents contents{type, key, delta};
+        if (working_set_->is_full() && watcher_ == nullptr && used_ == crdt::used_numbers() &&
+            contents.fit_a_block() && plain->is_plain(delta)) {
+            changed = &objects_.create(contents);
+        }
+    } else if (can_rewrite(*found)) {
+        stored_object::state_buffer room;
+        rewritten_.clear();
+        if (plain->join(found->encoded_state(room), delta, rewritten_) &&
+            rewritten_.size() <= stored_object::packed_bytes_max) {
+            changed = &objects_.rewrite(*found, rewritten_.bytes());
+        }
+    }
+    if (changed != nullptr) {
+        note_change(*changed);
+    }
+    return changed;
 }
 
 const stored_object& object_store::unpack(std::size_t index) const {
@@ -105,9 +164,9 @@ const stored_object& object_store::unpack(std::size_t index) const {
 }
 
 const stored_object& object_store::lend(std::size_t index) {
-    stored_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = working_set_->retain(objects_.at(index));
     object.is_lent_ = true;
-    return use(object);
+    return object;
 }
 
 void object_store::erase(stored_object& object) noexcept {
@@ -124,11 +183,13 @@ void object_store::set_packing_alert(std::function<void()> alert) noexcept {
 }
 
 const object_type* object_store::find_or_skip(std::uint64_t id) {
-    const object_type* const found = types_.find(id);
-    if (found == nullptr) [[unlikely]] {
-        skip_type(id);
+    if (recent_type_ == nullptr || recent_type_->id() != id) [[unlikely]] {
+        recent_type_ = types_.find(id);
+        if (recent_type_ == nullptr) {
+            skip_type(id);
+        }
     }
-    return found;
+    return recent_type_;
 }
 
 void object_store::skip_type(std::uint64_t id) {
@@ -144,16 +205,17 @@ void object_store::skip_type(std::uint64_t id) {
 }
 
 template <class Change>
-stored_object* object_store::change_from_bytes(const object_type& type, std::string_view key,
-                                               Change&& change) {
-    const std::size_t before = objects_.size();
-    stored_object& object = find_or_create(type, key);
+[[gnu::noinline]] stored_object* object_store::change_from_bytes(stored_object* found,
+                                                                 const object_type& type,
+                                                                 std::string_view key, Change&& change) {
+    const bool is_new = found == nullptr;
+    unpacked_object& object = use_or_create(found, type, key);
     const crdt::reclaimer::scope deferring(reclaimer_);
     bool changed = false;
     try {
         changed = change(object);
     } catch (...) {
-        if (objects_.size() > before) {
+        if (is_new) {
             erase(object);
         } else {
             // The object may have changed before the exception.
@@ -164,7 +226,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
         throw;
     }
     if (!changed) {
-        if (objects_.size() > before) {
+        if (is_new) {
             erase(object);
         }
         return nullptr;
@@ -187,30 +249,56 @@ std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* c
     return changed->index();
 }
 
+[[gnu::always_inline]] inline stored_object& object_store::join_latest(stored_object* found,
+                                                                       const object_type& type,
+                                                                       std::string_view key,
+                                                                       std::span<const std::byte> delta) {
+    if (found == nullptr || found->is_packed()) {
+        if (stored_object* const changed = join_packed(found, type, key, delta)) {
+            return *changed;
+        }
+    } else if (type.plain() != nullptr && !is_watched(*found)) {
+        if (unpacked_object& object = use_or_create(found, type, key); object.join_plain(delta)) {
+            note_change(object);
+            note_removal(object, object.shows_nothing());
+            return object;
+        }
+    }
+    return *change_from_bytes(found, type, key, [&](unpacked_object& object) {
+        object.join(delta, delta_of(object));
+        return true;
+    });
+}
+
+[[gnu::noinline]] std::optional<std::size_t>
+object_store::join_previous(const object_type& type, std::string_view key, std::span<const std::byte> delta) {
+    const std::vector<std::byte> latest = convert_to_latest(type, delta, versions_);
+    note_version(type, type.previous_id());
+    stored_object* const found = objects_.search(type, key);
+    const std::uint64_t before = found != nullptr ? found->changed() : 0;
+    const stored_object& changed = join_latest(found, type, key, latest);
+    undo_.add(changed, before, latest);
+    return notify_joined(changed, latest);
+}
+
+std::optional<std::size_t> object_store::notify_joined(const stored_object& changed,
+                                                       std::span<const std::byte> delta) noexcept {
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->joined(changed, delta);
+    }
+    return notify_elsewhere(&changed);
+}
+
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
                                               std::span<const std::byte> delta) {
     const object_type* const type = find_or_skip(id);
     if (type == nullptr) [[unlikely]] {
         return std::nullopt;
     }
-    const latest_version latest(*type, id, delta, versions_);
-    note_version(*type, id);
-    std::uint64_t before = 0;
-    stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
-        before = object.changed();
-        object.join(latest.bytes.base, delta_of(object));
-        return true;
-    });
-    if (before == 0) {
-        working_set_->keep_encoding(static_cast<unpacked_object&>(*changed), latest.bytes.base);
-    }
     if (id != type->id()) [[unlikely]] {
-        undo_.add(*changed, before, latest.bytes.base);
+        return join_previous(*type, key, delta);
     }
-    if (delta_observer_ != nullptr) [[unlikely]] {
-        delta_observer_->joined(*changed, latest.bytes.base);
-    }
-    return notify_elsewhere(changed);
+    return notify_joined(join_latest(objects_.search(*type, key), *type, key, delta), delta);
 }
 
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
@@ -221,7 +309,8 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
         return index;
     }
     // Unlike a state, a delta counts as a change even if it contains nothing new.
-    return notify_elsewhere(change_from_bytes(*type, key, [](stored_object&) { return true; }));
+    return notify_elsewhere(
+        change_from_bytes(objects_.find(*type, key), *type, key, [](unpacked_object&) { return true; }));
 }
 
 std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::string_view key,
@@ -232,7 +321,13 @@ std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::strin
     }
     const latest_version latest(*type, id, state, versions_);
     note_version(*type, id);
-    return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+    stored_object* const found = objects_.search(*type, key);
+    if (found == nullptr && latest.bytes.rope == nullptr) {
+        if (const stored_object* const created = join_packed(nullptr, *type, key, latest.bytes.base)) {
+            return notify_elsewhere(created);
+        }
+    }
+    return notify_elsewhere(change_from_bytes(found, *type, key, [&](unpacked_object& object) {
         return object.join_if_new(latest.bytes, delta_of(object));
     }));
 }
@@ -244,51 +339,57 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
                     "restoring an object: no type with id " + type_to_string(id) + " is registered here");
     }
     const latest_version latest(*type, id, state, versions_);
-    std::unique_ptr<stored_object> copy = type->create(key);
+    std::unique_ptr<unpacked_object> copy = type->create(key);
     copy->join(latest.bytes.base, nullptr);
     return restore(std::move(copy));
 }
 
-bool object_store::stage(stored_object& copy, std::uint64_t id, const crdt::byte_source& slice,
+bool object_store::stage(unpacked_object& copy, std::uint64_t id, const crdt::byte_source& slice,
                          const stored_object* known) const {
     const latest_version latest(copy.type(), id, slice, versions_);
-    const std::unique_ptr<stored_object> part = copy.type().create(copy.key());
-    if (!part->join_if_new(latest.bytes, nullptr) || (known != nullptr && known->contains(*part)) ||
-        copy.contains(*part)) {
+    const std::unique_ptr<unpacked_object> part = copy.type().create(copy.key());
+    if (!part->join_if_new(latest.bytes, nullptr) ||
+        (known != nullptr && known->unpacked().contains(*part)) || copy.contains(*part)) {
         return false;
     }
     copy.absorb(*part, nullptr);
     return true;
 }
 
-std::optional<std::size_t> object_store::join_staged(std::uint64_t id, std::unique_ptr<stored_object> copy) {
+std::optional<std::size_t> object_store::join_staged(std::uint64_t id,
+                                                     std::unique_ptr<unpacked_object> copy) {
     const crdt::reclaimer::scope deferring(reclaimer_);
     // The parameter would outlive that scope.
-    const std::unique_ptr<stored_object> staged = std::move(copy);
+    const std::unique_ptr<unpacked_object> staged = std::move(copy);
     note_version(staged->type(), id);
-    return notify_elsewhere(change_from_bytes(staged->type(), staged->key(), [&](stored_object& object) {
-        if (object.contains(*staged)) {
-            return false;
-        }
-        object.absorb(*staged, delta_of(object));
-        return true;
-    }));
+    stored_object* const found = objects_.find(staged->type(), staged->key());
+    return notify_elsewhere(
+        change_from_bytes(found, staged->type(), staged->key(), [&](unpacked_object& object) {
+            if (object.contains(*staged)) {
+                return false;
+            }
+            object.absorb(*staged, delta_of(object));
+            return true;
+        }));
 }
 
-std::size_t object_store::restore(std::unique_ptr<stored_object> copy) {
+std::size_t object_store::restore(std::unique_ptr<unpacked_object> copy) {
+    unpacked_object* found = nullptr;
     if (stored_object* const old = objects_.find(copy->type(), copy->key())) {
         try {
-            working_set_->admit(*old);
+            found = &working_set_->admit(*old);
         } catch (const crdt::decode_error&) {
             // The packed bytes are damaged.
-            working_set_->admit_for_overwrite(*old).start_above(used_);
+            found = &working_set_->admit_for_overwrite(*old);
+            found->start_above(used_);
         }
     }
-    return *notify_elsewhere(change_from_bytes(copy->type(), copy->key(), [&](stored_object& object) {
-        object.restore(*copy, self_.node != node_id(codec::client_node) ? &self_ : nullptr);
-        note_replacement(object);
-        return true;
-    }));
+    return *notify_elsewhere(
+        change_from_bytes(found, copy->type(), copy->key(), [&](unpacked_object& object) {
+            object.restore(*copy, self_.node != node_id(codec::client_node) ? &self_ : nullptr);
+            note_replacement(object);
+            return true;
+        }));
 }
 
 void object_store::note_replacement(const stored_object& object) const noexcept {
@@ -298,7 +399,7 @@ void object_store::note_replacement(const stored_object& object) const noexcept 
 }
 
 void object_store::compact(std::size_t index, std::span<const std::byte> stable) {
-    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
     if (stable.empty()) {
         object.compact();
     } else {
@@ -310,7 +411,7 @@ void object_store::compact(std::size_t index, std::span<const std::byte> stable)
 }
 
 void object_store::publish(std::size_t index, const stored_object& part) {
-    stored_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = working_set_->admit(objects_.at(index));
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
@@ -453,6 +554,10 @@ void object_store::select_versions(const wire_versions::member_search& find_with
 }
 
 std::uint64_t object_store::write_pending(const stored_object& object, crdt::byte_writer& out) const {
+    if (!versions_.is_any_limited()) [[likely]] {
+        object.is_packed() ? object.write_pending(out) : object.unpacked().write_pending(out);
+        return object.type().id();
+    }
     return write(object, &stored_object::write_pending, out);
 }
 
@@ -481,64 +586,76 @@ void object_store::write(const stored_object& object, writer write, std::uint64_
     out.write_raw(object.type().conversion()->to_previous(latest.bytes()));
 }
 
+void object_store::reserve_pending() {
+    if (pending_.size() == pending_.capacity()) {
+        pending_.reserve(2 * pending_.size() + 1);
+    }
+}
+
 void object_store::note_pending(stored_object& object) {
     ++pending_changes_;
-    object.is_lent_ = false;
+    if (!object.is_packed()) {
+        static_cast<unpacked_object&>(object).is_lent_ = false;
+    }
     if (!object.is_pending_) {
-        pending_.push_back(&object);
+        pending_.push_back(object.index_);
         object.is_pending_ = true;
     }
 }
 
 std::span<stored_object* const> object_store::sorted_pending() {
-    if (pending_.size() <= 1) {
-        return pending_;
-    }
     PHOENIX_ASSERT(pending_.size() <= objects_.size(), "an object is pending at most once", pending_.size(),
                    objects_.size());
-    const std::string_view first = pending_.front()->key();
-    std::size_t common = first.size();
-    for (std::size_t at = 0; at < pending_.size(); ++at) {
-        prefetch_ahead(pending_, at);
-        const std::string_view key = pending_[at]->key().substr(0, common);
-        common = static_cast<std::size_t>(std::ranges::mismatch(key, first).in1 - key.begin());
+    sorted_.resize(pending_.size());
+    std::ranges::transform(pending_, sorted_.begin(),
+                           [this](std::uint32_t each) { return &objects_.at(each); });
+    if (sorted_.size() <= 1) {
+        return sorted_;
     }
-    order_.clear();
-    for (std::size_t at = 0; at < pending_.size(); ++at) {
-        prefetch_ahead(pending_, at);
-        stored_object* const each = pending_[at];
-        order_.push_back(
-            {versions_.id_of(each->type()), crdt::detail::rank_bytes(each->key(), common), each});
+    std::string_view common = sorted_.front()->key();
+    for (std::size_t at = 0; at < sorted_.size(); ++at) {
+        prefetch_ahead(sorted_, at);
+        if (const std::string_view key = sorted_[at]->key(); !key.starts_with(common)) [[unlikely]] {
+            common = {common.begin(), std::ranges::mismatch(common, key).in1};
+        }
     }
-    std::ranges::sort(order_, std::less<>());
-    std::ranges::transform(order_, pending_.begin(), &object_order::object);
-    return pending_;
+    order_.resize(sorted_.size());
+    std::ranges::transform(sorted_, order_.begin(), [&](stored_object* each) {
+        return object_order{versions_.id_of(each->type()),
+                            crdt::detail::rank_bytes(each->key(), common.size()), each};
+    });
+    std::sort(order_.begin(), order_.end());
+    std::ranges::transform(order_, sorted_.begin(), &object_order::object);
+    return sorted_;
 }
 
 void object_store::settle(stored_object& object) noexcept {
     if (delta_observer_ != nullptr) [[unlikely]] {
         delta_observer_->settling(object);
     }
-    object.clear_pending();
+    if (!object.is_packed()) {
+        static_cast<unpacked_object&>(object).clear_pending();
+    }
+    settled_ += object.is_pending_;
     object.is_pending_ = false;
 }
 
 void object_store::sweep_pending() noexcept {
-    std::erase_if(pending_, [](const stored_object* each) { return !each->is_pending_; });
+    if (std::exchange(settled_, 0) == pending_.size()) {
+        pending_.clear();
+    }
+    std::erase_if(pending_, [this](std::uint32_t each) { return !objects_.at(each).is_pending(); });
     pending_changes_ = pending_.size();
     is_kept_together_ = is_kept_together_ && !pending_.empty();
 }
 
 template <class Write>
 bool object_store::write_invisibly(std::size_t index, Write&& write) {
-    stored_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = working_set_->admit(objects_.at(index));
     if (!can_change(object.type(), object.key())) {
         return false;
     }
-    if (pending_.size() == pending_.capacity()) {
-        // Reserve now, so that note_pending() cannot throw after the object has changed.
-        pending_.reserve(2 * pending_.size() + 1);
-    }
+    reserve_pending();
     if (!write(object)) {
         return false;
     }
@@ -550,32 +667,32 @@ bool object_store::write_invisibly(std::size_t index, Write&& write) {
 
 bool object_store::fold(std::size_t index, fold_step step) {
     // The previous version of a type may be unable to represent folded counters.
-    return write_invisibly(index, [&](stored_object& object) {
+    return write_invisibly(index, [&](unpacked_object& object) {
         return is_current_everywhere(object.type()) && object.fold(self_, step, delta_of(object));
     });
 }
 
 bool object_store::take_over(std::size_t index, const crdt::replica_id& ended) {
     return write_invisibly(
-        index, [&](stored_object& object) { return object.take_over(self_, ended, delta_of(object)); });
+        index, [&](unpacked_object& object) { return object.take_over(self_, ended, delta_of(object)); });
 }
 
 bool object_store::give_rights(std::size_t index, const crdt::held_rights& gift) {
     return write_invisibly(
-        index, [&](stored_object& object) { return object.give_rights(self_, gift, delta_of(object)); });
+        index, [&](unpacked_object& object) { return object.give_rights(self_, gift, delta_of(object)); });
 }
 
 std::vector<crdt::held_rights> object_store::find_rights(std::size_t index) const {
     std::vector<crdt::held_rights> found;
     if (at(index).type().keeps_rights()) {
-        unpack(index).find_rights(found);
+        unpack(index).unpacked().find_rights(found);
     }
     return found;
 }
 
 bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
     const bool has_written = write_invisibly(
-        index, [&](stored_object& object) { return object.retire(self_, stable, delta_of(object)); });
+        index, [&](unpacked_object& object) { return object.retire(self_, stable, delta_of(object)); });
     // A sequence now shows the elements that had waited for collected parents.
     if (const stored_object& object = objects_.at(index);
         has_written && object.type().keeps_tombstones() && !object.is_removed()) {
@@ -587,23 +704,21 @@ bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
 }
 
 void object_store::remove(std::size_t index) {
-    stored_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = working_set_->admit(objects_.at(index));
     check_change(object.type(), object.key());
     note_pending(object);
     note_change(object);
     const crdt::reclaimer::scope deferring(reclaimer_);
-    const notification<stored_object> at_end{*this, object};
+    const notification<unpacked_object> at_end{*this, object};
     object.remove_all(self_, delta_of(object));
 }
 
 bool object_store::write_again(const stored_object& saved) {
     const std::unique_ptr<tentative_change> trial = begin_restricted_change(saved.type(), saved.key());
     const fixed_time now{wall_time(), stamp()};
-    stored_object& object = find_or_create(saved.type(), saved.key());
-    note_pending(object);
-    note_change(object);
+    unpacked_object& object = begin_change(saved.type(), saved.key(), nullptr);
     const crdt::reclaimer::scope deferring(reclaimer_);
-    const notification<stored_object> at_end{*this, object};
+    const notification<unpacked_object> at_end{*this, object};
     const bool is_written = object.write_again(saved, now, self_, delta_of(object));
     if (trial != nullptr) {
         trial->commit();
@@ -614,7 +729,7 @@ bool object_store::write_again(const stored_object& saved) {
 }
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
-    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
     const crdt::reclaimer::scope deferring(reclaimer_);
     const bool is_bottom = object.collect(stable, self_);
     if (is_watched(object)) {
@@ -641,6 +756,9 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
         each->erasing(object);
     }
     erase(object);
+    if (objects_.needs_tidying()) {
+        working_set_->alert();
+    }
     return true;
 }
 
@@ -672,25 +790,23 @@ void object_store::shrink() {
     objects_.shrink();
     if (pending_.empty()) {
         pending_.shrink_to_fit();
+        sorted_ = std::vector<stored_object*>();
         order_ = std::vector<object_order>();
     }
 }
 
-std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
+std::unique_ptr<unpacked_object> object_store::relocate(std::size_t index) {
     stored_object& object = objects_.at(index);
-    if (object.is_pending_ || object.changed() >= first_change_in_use()) {
+    if (object.is_packed() || object.is_pending_ || object.changed() >= first_change_in_use()) {
         return nullptr;
     }
-    if (object.is_packed()) {
-        return objects_.replace(index, static_cast<const packed_object&>(object).copy());
-    }
-    std::unique_ptr<stored_object> copy = object.clone();
+    std::unique_ptr<unpacked_object> copy = object.clone();
     if (copy == nullptr) {
         return nullptr;
     }
     working_set_->erase(object);
     working_set_->admit(*copy);
-    return objects_.replace(index, std::move(copy));
+    return objects_.replace(static_cast<unpacked_object&>(object), std::move(copy));
 }
 
 bool object_store::dismantle_some(std::size_t& next) {

@@ -3,6 +3,8 @@
 #include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "shard/store/packed_object.hpp"
+
 #include <algorithm>
 #include <bit>
 #include <utility>
@@ -19,14 +21,13 @@ std::size_t object_table::indices() const noexcept {
                                  static_cast<std::size_t>(std::countl_zero(groups_.back().used));
 }
 
-stored_object* object_table::find(const object_type& type, std::string_view key,
-                                  std::uint64_t hash) const noexcept {
+stored_object* object_table::search(const object_type& type, std::string_view key) const noexcept {
     stored_object* candidate = nullptr;
     const auto is_sought = [&](std::uint32_t index) {
         candidate = &at(index);
         return &candidate->type() == &type && candidate->key() == key;
     };
-    if (by_name_.find(hash, is_sought) == nullptr) {
+    if (by_name_.find(hash_of(type, key), is_sought) == nullptr) {
         return nullptr;
     }
     recent_ = candidate;
@@ -38,33 +39,37 @@ std::size_t object_table::prefetch_address(std::uint64_t hash) const noexcept {
     if (found == nullptr) {
         return no_index;
     }
-    crdt::detail::prefetch(&owner_of(*found));
+    crdt::detail::prefetch(&handle_of(*found));
     return *found;
 }
 
 void object_table::prefetch_object(std::size_t index, std::size_t bytes) const noexcept {
     constexpr std::size_t line = 64;
     constexpr std::size_t bytes_max = 8 * line;
-    if (const char* const begin = reinterpret_cast<const char*>(find_at(index))) {
-        const std::size_t size = std::min(bytes, bytes_max);
-        for (std::size_t offset = 0; offset < size; offset += line) {
-            crdt::detail::prefetch(begin + offset);
-        }
-        // Objects do not begin at the start of a cache line, so the loop may have missed the last line.
-        crdt::detail::prefetch(begin + size - 1);
+    // find_at() would wait for the index's group.
+    const bool has_page = index / page_size < pages_.size() && pages_[index / page_size] != nullptr;
+    const handle place = has_page ? handle_of(index) : 0;
+    if (place == 0) {
+        return;
     }
+    crdt::detail::prefetch(&groups_[index / group_size]);
+    if (!is_unpacked(place)) {
+        return slabs_.prefetch(place);
+    }
+    const char* const begin = reinterpret_cast<const char*>(unpacked_[place / 2].get());
+    const std::size_t size = std::min(bytes, bytes_max);
+    for (std::size_t offset = 0; offset < size; offset += line) {
+        crdt::detail::prefetch(begin + offset);
+    }
+    // Objects do not begin at the start of a cache line, so the loop may have missed the last line.
+    crdt::detail::prefetch(begin + size - 1);
 }
 
-object_table::found_object object_table::search_or_create(const object_type& type, std::string_view key) {
-    const std::uint64_t hash = hash_of(type, key);
-    if (stored_object* const found = find(type, key, hash)) {
-        return {*found, false};
-    }
-    if (size() >= std::numeric_limits<std::uint32_t>::max()) {
-        throw_error(errc::limit_exceeded, "expected at most 2^32 - 1 objects in one store");
+std::size_t object_table::make_room() {
+    if (size() > std::numeric_limits<handle>::max() / 2) {
+        throw_error(errc::limit_exceeded, "expected at most 2^31 objects in one store");
     }
     by_name_.make_room();
-    std::unique_ptr<stored_object> made = type.create(key);
     while (first_free_ < groups_.size() && ~groups_[first_free_].used == 0) {
         ++first_free_;
     }
@@ -73,19 +78,52 @@ object_table::found_object object_table::search_or_create(const object_type& typ
     if (pages_[page_index] == nullptr) {
         pages_[page_index] = std::make_unique<page>();
     }
-    groups_.resize(std::max(groups_.size(), first_free_ + 1));
-    group& home = groups_[first_free_];
-    const auto index = static_cast<std::size_t>(std::countr_one(home.used));
-    made->index_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
-    home.used |= bit_of(index);
-    recent_ = made.get();
-    by_name_.insert(hash, recent_->index_);
-    owner_of(recent_->index_) = std::move(made);
-    return {*recent_, true};
+    if (first_free_ == groups_.capacity()) {
+        groups_.reserve(2 * first_free_ + 1);
+    }
+    const std::uint64_t used = first_free_ < groups_.size() ? groups_[first_free_].used : 0;
+    return first_free_ * group_size + static_cast<std::size_t>(std::countr_one(used));
+}
+
+void object_table::add(std::size_t index, handle place) noexcept {
+    if (index / group_size == groups_.size()) {
+        groups_.emplace_back();
+    }
+    groups_[index / group_size].used |= bit_of(index);
+    handle_of(index) = place;
+    recent_ = &at(index);
+    recent_->index_ = static_cast<std::uint32_t>(index);
+    by_name_.insert(hash_of(recent_->type(), recent_->key()), recent_->index_);
+}
+
+unpacked_object& object_table::create(const object_type& type, std::string_view key) {
+    const std::size_t index = make_room();
+    add(index, add_unpacked(type.create(key)));
+    return *unpacked_.back();
+}
+
+stored_object& object_table::create(const packed_contents& contents) {
+    const std::size_t index = make_room();
+    add(index, packed_object::write(slabs_, 0, contents));
+    return at(index);
+}
+
+object_table::handle object_table::add_unpacked(std::unique_ptr<unpacked_object> object) {
+    unpacked_.push_back(std::move(object));
+    return static_cast<handle>(2 * unpacked_.size() - 1);
+}
+
+void object_table::erase_unpacked(handle place) noexcept {
+    const std::unique_ptr<unpacked_object> gone = std::exchange(unpacked_[place / 2], nullptr);
+    if (unpacked_.back() != nullptr) {
+        handle_of(unpacked_.back()->index()) = place;
+        unpacked_[place / 2] = std::move(unpacked_.back());
+    }
+    unpacked_.pop_back();
 }
 
 bool object_table::is_unused(std::size_t page_index) const noexcept {
-    return std::ranges::all_of(*pages_[page_index], [](const auto& each) { return each == nullptr; });
+    return std::ranges::all_of(*pages_[page_index], [](handle each) { return each == 0; });
 }
 
 void object_table::erase(stored_object& gone) noexcept {
@@ -94,7 +132,12 @@ void object_table::erase(stored_object& gone) noexcept {
     by_name_.erase(hash_of(gone.type(), gone.key()), gone.index_);
     recent_ = nullptr;
     group& home = groups_[index / group_size];
-    owner_of(index).reset();
+    if (const handle place = std::exchange(handle_of(index), 0); is_unpacked(place)) {
+        drop_origin(*unpacked_[place / 2]);
+        erase_unpacked(place);
+    } else {
+        slabs_.release(place);
+    }
     home.used &= ~bit_of(index);
     if (home.used == 0 && is_unused(index / page_size)) {
         pages_[index / page_size].reset();
@@ -106,15 +149,70 @@ void object_table::erase(stored_object& gone) noexcept {
     first_free_ = std::min(first_free_, groups_.size());
 }
 
-std::unique_ptr<stored_object> object_table::replace(std::size_t index,
-                                                     std::unique_ptr<stored_object> copy) noexcept {
-    std::unique_ptr<stored_object>& original = owner_of(index);
-    copy->changed_ = original->changed_;
-    copy->index_ = original->index_;
-    copy->is_watched_ = original->is_watched_;
-    copy->is_removed_ = original->is_removed_;
+unpacked_object& object_table::unpack(stored_object& packed, std::unique_ptr<unpacked_object> copy) {
+    unpacked_object& successor = *copy;
+    const handle place = add_unpacked(std::move(copy));
+    successor.copy_entry(packed);
+    successor.block_ = std::exchange(handle_of(packed.index()), place);
+    recent_ = &successor;
+    return successor;
+}
+
+stored_object& object_table::pack(unpacked_object& object, const packed_contents* contents) {
+    const handle block =
+        contents != nullptr ? packed_object::write(slabs_, object.block_, *contents) : object.block_;
+    if (block != object.block_) {
+        drop_origin(object);
+    }
+    recent_ = &slabs_.at(block);
+    recent_->copy_entry(object);
+    erase_unpacked(std::exchange(handle_of(object.index()), block));
+    return *recent_;
+}
+
+void object_table::drop_origin(unpacked_object& object) noexcept {
+    if (object.block_ != 0) {
+        slabs_.release(std::exchange(object.block_, 0));
+    }
+}
+
+stored_object& object_table::rewrite(stored_object& packed, std::span<const std::byte> state) {
+    if (abandoned_.size() == abandoned_.capacity()) {
+        abandoned_.reserve(2 * abandoned_.size() + 1);
+    }
+    handle& place = handle_of(packed.index());
+    const handle block = packed_object::write(
+        slabs_, place, {packed.type(), packed.key(), state, packed_object::from(packed).encoded_start()});
+    if (block == place) {
+        return packed;
+    }
+    abandoned_.push_back(std::exchange(place, block));
+    recent_ = &slabs_.at(block);
+    recent_->copy_entry(packed);
+    return *recent_;
+}
+
+std::unique_ptr<unpacked_object> object_table::replace(unpacked_object& original,
+                                                       std::unique_ptr<unpacked_object> copy) noexcept {
+    drop_origin(original);
+    copy->copy_entry(original);
     recent_ = copy.get();
-    return std::exchange(original, std::move(copy));
+    return std::exchange(unpacked_[handle_of(original.index()) / 2], std::move(copy));
+}
+
+void object_table::tidy() noexcept {
+    for (const handle each : abandoned_) {
+        slabs_.release(each);
+    }
+    abandoned_.clear();
+    if (!slabs_.may_be_sparse()) {
+        return;
+    }
+    recent_ = nullptr;
+    slabs_.evacuate([this](handle block) {
+        handle& place = handle_of(slabs_.at(block).index());
+        (is_unpacked(place) ? unpacked_[place / 2]->block_ : place) = block;
+    });
 }
 
 void object_table::shrink() {
@@ -122,11 +220,14 @@ void object_table::shrink() {
     if (groups_.size() < groups_.capacity() / 4) {
         groups_.shrink_to_fit();
     }
+    if (unpacked_.size() < unpacked_.capacity() / 4) {
+        unpacked_.shrink_to_fit();
+    }
 }
 
 void object_table::toggle_removed(stored_object& object) noexcept {
     const std::size_t bytes = object.type().object_bytes() + object.key().size();
-    object.is_removed_ = !object.is_removed_;
+    object.is_removed_ = !object.is_removed();
     groups_[object.index_ / group_size].removed ^= bit_of(object.index_);
     removed_ = object.is_removed_ ? removed_ + 1 : removed_ - 1;
     removed_bytes_ = object.is_removed_ ? removed_bytes_ + bytes : removed_bytes_ - bytes;

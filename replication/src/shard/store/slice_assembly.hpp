@@ -48,7 +48,7 @@ public:
 private:
     std::uint64_t type_;
     /// Null if the type is unknown.
-    std::unique_ptr<stored_object> gathered_;
+    std::unique_ptr<unpacked_object> gathered_;
 };
 
 } // namespace phoenix::replication

@@ -121,10 +121,10 @@ std::string describe_invalid(const type_registry& types, std::uint64_t type, std
                        known != nullptr ? quote_key(known->name()) : type_to_string(type), why.what());
 }
 
-std::unique_ptr<stored_object> stored_object::slice(crdt::slice_cursor& cursor) const {
+std::unique_ptr<unpacked_object> unpacked_object::slice(crdt::slice_cursor& cursor) const {
     crdt::byte_writer state;
     write_state(state);
-    std::unique_ptr<stored_object> whole = type().create(key());
+    std::unique_ptr<unpacked_object> whole = type().create(key());
     whole->join(state.bytes(), nullptr);
     cursor.is_done = true;
     return whole;

@@ -1,7 +1,5 @@
 #include "shard/store/working_set.hpp"
 
-#include <phoenix/replication/detail/scope_exit.hpp>
-
 #include "shard/store/packed_object.hpp"
 
 #include <algorithm>
@@ -12,10 +10,9 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Each object that is needed again makes room for this many. So only a few percent of the objects in regular use are
-/// packed in vain before all of them fit.
-constexpr std::size_t capacity_per_miss = 32;
-constexpr std::size_t misses_kept_max = 8192;
+/// A miss is recent for this many epochs. Together, they have as many misses as the largest set has places.
+constexpr std::size_t recent_epochs = 4;
+constexpr std::size_t epochs = 255;
 /// The capacity halves in about 11 seconds.
 constexpr net::nanoseconds capacity_decay_interval = std::chrono::seconds(1);
 constexpr std::size_t capacity_decay_divisor = 16;
@@ -34,29 +31,79 @@ constexpr std::size_t packing_work_per_visit = 32;
 
 } // namespace
 
+void working_set::ring::push(unpacked_object& object) noexcept {
+    if (hand == nullptr) {
+        hand = object.previous_ = &object;
+    }
+    object.next_ = hand;
+    object.previous_ = std::exchange(hand->previous_, &object);
+    object.previous_->next_ = &object;
+    places += object.places_;
+}
+
+void working_set::ring::erase(unpacked_object& object) noexcept {
+    if (hand == &object) {
+        hand = object.next_ != &object ? object.next_ : nullptr;
+    }
+    object.previous_->next_ = object.next_;
+    object.next_->previous_ = object.previous_;
+    object.next_ = object.previous_ = nullptr;
+    places -= object.places_;
+}
+
 unpacked_object& working_set::admit(stored_object& object) {
     if (!object.is_packed()) {
         return link(static_cast<unpacked_object&>(object));
     }
-    std::unique_ptr<stored_object> unpacked = object.clone();
+    std::unique_ptr<unpacked_object> unpacked = object.clone();
+    if (object.is_pending()) {
+        crdt::byte_writer delta;
+        object.write_pending(delta);
+        const std::unique_ptr<unpacked_object> change = object.type().create({});
+        change->read_packed(delta.bytes(), {});
+        unpacked->publish(*change);
+    }
     if (const std::size_t packed_bytes = object.block_bytes(); packed_bytes > place_bytes / 4) {
         const std::size_t bytes = packed_bytes + unpacked->heap_bytes({.samples = 16});
-        static_cast<unpacked_object&>(*unpacked).places_ =
+        unpacked->places_ =
             static_cast<std::uint16_t>(1 + std::min(bytes, packable_heap_bytes_max) / place_bytes);
     }
-    return replace(object, std::move(unpacked));
+    return link(table_.unpack(object, std::move(unpacked)));
 }
 
 unpacked_object& working_set::use(stored_object& object) {
     // Large objects count too, since each of their evictions may cost a measurement.
-    const bool was_evicted = object.is_packed() || (object.changed() != 0 &&
-                                                    static_cast<unpacked_object&>(object).next_ == nullptr);
-    if (was_evicted && !object.is_removed() && missed_.size() < misses_kept_max) {
-        missed_.push_back(object.index_);
-    }
+    const bool is_miss = !is_member(object) && object.changed() != 0;
     unpacked_object& member = admit(object);
     member.is_used_ = true;
+    return is_miss && note_miss(member) ? retain(member) : member;
+}
+
+unpacked_object& working_set::retain(stored_object& object) {
+    unpacked_object& member = admit(object);
+    if (std::exchange(member.is_guest_, false)) {
+        guests_.erase(member);
+        residents_.push(member);
+    }
+    member.is_used_ = true;
     return member;
+}
+
+bool working_set::note_miss(unpacked_object& object) noexcept {
+    const bool is_recent =
+        object.missed_in_ != 0 && (epoch_ + epochs - object.missed_in_) % epochs < recent_epochs;
+    object.missed_in_ = epoch_;
+    misses_ += object.places_;
+    if (misses_ > capacity_max_ / recent_epochs) {
+        misses_ = 0;
+        epoch_ = static_cast<std::uint8_t>(epoch_ % epochs + 1);
+    }
+    if (is_recent) {
+        capacity_ += std::min<std::size_t>(object.places_, capacity_max_ - capacity_);
+    } else {
+        capacity_ -= std::min<std::size_t>(object.places_, capacity_ - capacity_min_);
+    }
+    return is_recent;
 }
 
 unpacked_object& working_set::admit_for_cleanup(stored_object& object) {
@@ -66,53 +113,37 @@ unpacked_object& working_set::admit_for_cleanup(stored_object& object) {
 }
 
 unpacked_object& working_set::admit_for_overwrite(stored_object& object) {
-    return object.is_packed() ? replace(object, object.type().create(object.key())) : admit(object);
-}
-
-unpacked_object& working_set::replace(const stored_object& packed,
-                                      std::unique_ptr<stored_object> unpacked) noexcept {
-    auto& member = static_cast<unpacked_object&>(*unpacked);
-    member.packed_ = table_.replace(packed.index(), std::move(unpacked));
-    return link(member);
+    return object.is_packed() ? link(table_.unpack(object, object.type().create(object.key())))
+                              : admit(object);
 }
 
 unpacked_object& working_set::link(unpacked_object& object) noexcept {
-    if (object.next_ != nullptr) {
+    if (is_member(object)) {
         return object;
     }
-    if (hand_ == nullptr) {
-        hand_ = object.previous_ = &object;
-    }
-    object.next_ = hand_;
-    object.previous_ = std::exchange(hand_->previous_, &object);
-    object.previous_->next_ = &object;
-    size_ += object.places_;
+    object.is_guest_ = is_full();
+    (object.is_guest_ ? guests_ : residents_).push(object);
     admitted_ += object.places_;
-    if (admitted_ % places_per_alert < object.places_ && size_ > capacity_min_ && alert_) {
-        alert_();
+    if (admitted_ % places_per_alert < object.places_ && object.is_guest_) {
+        alert();
     }
     return object;
 }
 
 void working_set::erase(stored_object& object) noexcept {
-    if (object.is_packed()) {
-        return;
+    if (is_member(object)) {
+        auto& member = static_cast<unpacked_object&>(object);
+        (member.is_guest_ ? guests_ : residents_).erase(member);
+        member.is_used_ = false;
+        member.places_ = 1;
     }
-    auto& member = static_cast<unpacked_object&>(object);
-    if (member.next_ == nullptr) {
-        return;
-    }
-    if (hand_ == &member) {
-        hand_ = member.next_ != &member ? member.next_ : nullptr;
-    }
-    member.previous_->next_ = member.next_;
-    member.next_->previous_ = member.previous_;
-    member.next_ = member.previous_ = nullptr;
-    member.is_used_ = false;
-    size_ -= std::exchange(member.places_, 1);
 }
 
-std::unique_ptr<stored_object> working_set::pack_if_small(unpacked_object& object) {
+const stored_object* working_set::pack_if_small(unpacked_object& object) {
+    if (const stored_object* const origin = table_.origin_of(object);
+        origin != nullptr && origin->changed() == object.changed() && !object.is_cleaned_) {
+        return &table_.pack(object, nullptr);
+    }
     if (!object.is_packable() || (object.rejected_change_ == object.changed() && !object.is_cleaned_)) {
         return nullptr;
     }
@@ -130,43 +161,38 @@ std::unique_ptr<stored_object> working_set::pack_if_small(unpacked_object& objec
         return nullptr;
     }
     object.write_state(buffer_);
-    return packed_object::pack(object, buffer_);
-}
-
-void working_set::keep_encoding(unpacked_object& object, std::span<const std::byte> state) noexcept {
-    if (size_ <= capacity_ || state.size() > stored_object::packed_bytes_max || !object.is_packable()) {
-        return;
+    const std::size_t state_bytes = buffer_.size();
+    if (state_bytes > stored_object::packed_bytes_max || !buffer_.is_flat()) {
+        return nullptr;
     }
-    try {
-        buffer_.write_raw(state);
-        object.packed_ = packed_object::pack(object, buffer_);
-        if (object.packed_ != nullptr) {
-            object.packed_->changed_ = object.changed();
-        }
-    } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
-        // The object is encoded when it is evicted.
+    if (object.start() != crdt::used_numbers()) {
+        buffer_.write_flat([&] { object.write_start(buffer_); });
     }
-    buffer_.clear();
+    const packed_contents contents{.type = object.type(),
+                                   .key = object.key(),
+                                   .state = buffer_.bytes().first(state_bytes),
+                                   .start = buffer_.bytes().subspan(state_bytes),
+                                   .deadline = object.deadline(),
+                                   .has_garbage = object.has_garbage(),
+                                   .can_expire = object.is_expired(UINT64_MAX - 1)};
+    return contents.fit_a_block() ? &table_.pack(object, &contents) : nullptr;
 }
 
 std::size_t working_set::evict(unpacked_object& object) noexcept {
     erase(object);
-    std::unique_ptr<stored_object> packed = std::move(object.packed_);
-    if (packed == nullptr || packed->changed() != object.changed() || object.is_cleaned_) {
-        packed.reset();
-        try {
-            packed = pack_if_small(object);
-        } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
-            // The object stays unpacked.
-        }
+    const stored_object* packed = nullptr;
+    try {
+        packed = pack_if_small(object);
+    } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
+        // The object stays unpacked.
     }
-    object.is_cleaned_ = false;
     if (packed != nullptr) {
-        const stored_object& successor = *packed;
-        table_.replace(object.index(), std::move(packed)).reset();
         for (erasure_observer* const each : observers_) {
-            each->packed(successor);
+            each->packed(*packed);
         }
+    } else {
+        table_.drop_origin(object);
+        object.is_cleaned_ = false;
     }
     const std::size_t encoded = buffer_.size();
     buffer_.clear();
@@ -176,55 +202,44 @@ std::size_t working_set::evict(unpacked_object& object) noexcept {
     return encoded;
 }
 
-void working_set::adapt_capacity(net::monotonic_time now) noexcept {
-    if (now >= decay_due_) {
-        capacity_ = std::max(capacity_min_, capacity_ - capacity_ / capacity_decay_divisor - 1);
-        decay_due_ = net::no_deadline;
-    }
-    for (const std::uint32_t index : missed_) {
-        // Deleting many objects is no reason to keep more of them unpacked.
-        if (const stored_object* const object = table_.find_at(index);
-            object != nullptr && !object->is_removed()) {
-            capacity_ += std::min(capacity_per_miss, capacity_max_ - capacity_);
+bool working_set::trim(ring& members, std::size_t capacity, allowance& work) noexcept {
+    // Two rounds reach every resident that is not pending.
+    for (std::size_t visits = (&members == &guests_ ? 1 : 2) * members.places;
+         visits > 0 && members.places > capacity; --visits) {
+        if (work.left == 0) {
+            return false;
         }
+        std::size_t spent = packing_work_per_visit;
+        unpacked_object& object = *std::exchange(members.hand, members.hand->next_);
+        if (!object.is_pending()) {
+            work.has_advanced = true;
+            if (!std::exchange(object.is_used_, false) || object.is_guest_) {
+                spent += packing_work_per_visit + evict(object);
+            }
+        }
+        work.left -= std::min(work.left, spent);
     }
-    missed_.clear();
-    if (capacity_ > capacity_min_ && decay_due_ == net::no_deadline) {
-        decay_due_ = net::later(now, capacity_decay_interval);
-    }
+    return true;
 }
 
 net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
-    adapt_capacity(now);
-    // The first use earns no second round, or new members could push out those in constant use.
-    unpacked_object* recent = hand_;
-    for (std::size_t left = std::min({admitted_, size_, packing_work_max / packing_work_per_visit}); left > 0;
-         left -= std::min<std::size_t>(left, recent->places_)) {
-        recent = recent->previous_;
-        recent->is_used_ = false;
+    if (now >= decay_due_) {
+        capacity_ -= std::min(capacity_ / capacity_decay_divisor + 1, capacity_ - capacity_min_);
+        decay_due_ = net::no_deadline;
+    }
+    if (capacity_ > capacity_min_ && decay_due_ == net::no_deadline) {
+        decay_due_ = net::later(now, capacity_decay_interval);
     }
     admitted_ = 0;
-    const scope_exit at_end([this] { size_after_packing_ = size_; });
-    std::size_t work = 0;
-    bool has_advanced = false;
-    // Two rounds reach every member that is not pending.
-    for (std::size_t visits = 2 * size_; visits > 0 && size_ > capacity_; --visits) {
-        if (work >= (size_ > size_after_packing_ ? packing_work_max : packing_work_min)) {
-            return has_advanced ? now : decay_due_;
-        }
-        work += packing_work_per_visit;
-        unpacked_object& object = *std::exchange(hand_, hand_->next_);
-        if (object.is_pending_) {
-            continue;
-        }
-        has_advanced = true;
-        if (object.is_used_) {
-            object.is_used_ = false;
-        } else {
-            work += packing_work_per_visit + evict(object);
-        }
+    const bool has_grown = guests_.places + residents_.places > places_after_packing_;
+    allowance work{has_grown ? packing_work_max : packing_work_min};
+    const bool is_done = (guests_.places == 0 || trim(guests_, 0, work)) &&
+                         (residents_.places <= capacity_ || trim(residents_, capacity_, work));
+    places_after_packing_ = guests_.places + residents_.places;
+    if (table_.needs_tidying()) {
+        table_.tidy();
     }
-    return decay_due_;
+    return (!is_done && work.has_advanced) || table_.needs_tidying() ? now : decay_due_;
 }
 
 } // namespace phoenix::replication

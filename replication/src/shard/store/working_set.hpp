@@ -1,13 +1,16 @@
-// The objects of a store that stay unpacked because they were used recently.
+// The objects of a store that are unpacked because they were used recently.
 //
-//   stored_object& object = recent.use(table.at(index));    // unpacks it if necessary
+//   unpacked_object& object = recent.use(table.at(index));  // unpacks it if necessary
 //   ...
 //   wake_at(recent.pack(now));                              // later, when no references are left
 //
-// The members form a ring. While there are more than the capacity, a hand goes round, and packs those that were not
-// used since its last visit (the CLOCK algorithm). The capacity adapts: it grows whenever a packed object is needed
-// again, and decays with time. So a bulk load keeps few objects unpacked, but repeated work on the same objects soon
-// stops paying for conversions. Large objects leave the ring as they are. Not thread-safe.
+// Once the set is full, a new member is only a guest: the next pack() packs it again, while its memory is still in the
+// CPU cache. An object becomes a resident if it is needed again so soon that the largest set would have kept it. Such a
+// miss raises the capacity, and any other miss lowers it. So the set stays small unless most misses would become hits.
+// The capacity also decays with time.
+//
+// While there are more residents than the capacity, a hand goes round, and packs those that were not used since its
+// last visit (the CLOCK algorithm). Large objects leave the set as they are. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -18,7 +21,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <span>
 #include <utility>
 #include <vector>
 
@@ -39,20 +41,30 @@ public:
     /// See object_store::set_packing_alert().
     void set_alert(std::function<void()> alert) noexcept { alert_ = std::move(alert); }
 
+    /// Asks for a call of pack().
+    void alert() const noexcept {
+        if (alert_) {
+            alert_();
+        }
+    }
+
+    /// True if a new member would be a guest.
+    [[nodiscard]] bool is_full() const noexcept { return residents_.places >= capacity_min_; }
+
     /// Makes an object a member, and returns its unpacked form. The packed form stays in memory until the next pack().
     unpacked_object& admit(stored_object& object);
 
     /// Like admit(), and records that the object is in demand.
     unpacked_object& use(stored_object& object);
 
+    /// Like use(), but the object always becomes a resident.
+    unpacked_object& retain(stored_object& object);
+
     /// Like admit(), for a change of the state that does not get a change number.
     unpacked_object& admit_for_cleanup(stored_object& object);
 
     /// Like admit(), but a packed object loses its state instead of being decoded.
     unpacked_object& admit_for_overwrite(stored_object& object);
-
-    /// Offers the bytes from which a new member was decoded. If the set is full, they are kept for packing the member.
-    void keep_encoding(unpacked_object& object, std::span<const std::byte> state) noexcept;
 
     /// Must be called before an object leaves the table.
     void erase(stored_object& object) noexcept;
@@ -64,27 +76,48 @@ public:
     net::monotonic_time pack(net::monotonic_time now) noexcept;
 
 private:
-    /// Puts `unpacked` into the place of `packed`.
-    unpacked_object& replace(const stored_object& packed, std::unique_ptr<stored_object> unpacked) noexcept;
+    struct ring {
+        /// Adds a member, which the hand will reach last.
+        void push(unpacked_object& object) noexcept;
+        void erase(unpacked_object& object) noexcept;
+
+        /// The member that is visited next; null if there are none.
+        unpacked_object* hand = nullptr;
+        std::size_t places = 0;
+    };
+
+    /// The work that one pack() may still do, in encoded bytes.
+    struct allowance {
+        std::size_t left;
+        bool has_advanced = false;
+    };
+
+    [[nodiscard]] static bool is_member(const stored_object& object) noexcept {
+        return !object.is_packed() && object.unpacked().next_ != nullptr;
+    }
+
     unpacked_object& link(unpacked_object& object) noexcept;
+    /// Adapts the capacity. Returns true if the object was also missed recently.
+    [[nodiscard]] bool note_miss(unpacked_object& object) noexcept;
     /// Returns null if the object cannot be packed. Avoids encoding large objects in vain.
-    [[nodiscard]] std::unique_ptr<stored_object> pack_if_small(unpacked_object& object);
-    void adapt_capacity(net::monotonic_time now) noexcept;
+    [[nodiscard]] const stored_object* pack_if_small(unpacked_object& object);
+    /// Evicts members until they have at most `capacity` places, or until only pending ones are left. Returns false if
+    /// the allowance ran out.
+    [[nodiscard]] bool trim(ring& members, std::size_t capacity, allowance& work) noexcept;
 
     object_table& table_;
     const std::vector<erasure_observer*>& observers_;
     const std::size_t capacity_min_;
     const std::size_t capacity_max_;
     std::size_t capacity_;
-    /// The member that is visited next; null if there are none.
-    unpacked_object* hand_ = nullptr;
-    /// The places of all members.
-    std::size_t size_ = 0;
-    std::size_t size_after_packing_ = 0;
+    ring residents_;
+    ring guests_;
+    std::size_t places_after_packing_ = 0;
     /// The places of the members that are new since the last pack().
     std::size_t admitted_ = 0;
-    /// The indices of objects that use() has brought back since the last pack().
-    std::vector<std::uint32_t> missed_;
+    /// The current value for stored_object::missed_in_, and the number of misses since it began.
+    std::uint8_t epoch_ = 1;
+    std::size_t misses_ = 0;
     /// net::no_deadline while the capacity is at its minimum.
     net::monotonic_time decay_due_ = net::no_deadline;
     std::function<void()> alert_;

@@ -95,7 +95,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
 
 void transfer_source::write(const stored_object& object, crdt::byte_writer& states) {
     const std::uint64_t type = readable_.version_of(object.type());
-    const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
+    const std::unique_ptr<unpacked_object> part = writers_ ? object.part_of(*writers_) : nullptr;
     object_store::write_state(part ? *part : object, type, states);
     if (readable_.needs_other_version(object.type().id()) &&
         !object.type().conversion()->fits_previous(object)) {
@@ -114,7 +114,7 @@ bool transfer_source::begin_slice(const stored_object& object, const corruption_
         sliced_->is_checked = true;
     }
     // While the memory is being checked, empty slices show the receiver that the transfer has not stalled.
-    const std::unique_ptr<stored_object> slice =
+    const std::unique_ptr<unpacked_object> slice =
         sliced_->is_checked ? object.slice(sliced_->cursor) : object.type().create(object.key());
     crdt::byte_writer state(crdt::large_strings::shared);
     write(*slice, state);

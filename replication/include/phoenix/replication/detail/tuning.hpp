@@ -56,9 +56,9 @@ struct store_options {
     crdt::hybrid_clock_options clock = {};
 
     /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
-    /// number follows the demand. A store with at most `unpacked_objects_min` objects packs none.
-    std::size_t unpacked_objects_min = 4096;
-    std::size_t unpacked_objects_max = 256UL * 1024;
+    /// number grows if that avoids conversions. A store with at most `unpacked_objects_min` objects packs none.
+    std::size_t unpacked_objects_min = 2048;
+    std::size_t unpacked_objects_max = 32UL * 1024;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

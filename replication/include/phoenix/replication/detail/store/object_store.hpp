@@ -79,7 +79,7 @@ public:
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
-        change_object<T>(key, [&](T& state, T& pending) {
+        change_object<T>(types_.at<T>(), key, nullptr, [&](T& state, T& pending) {
             crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
         });
     }
@@ -95,10 +95,33 @@ public:
                           "change() expects a function that returns the delta of its change, as in "
                           "`return counter.increment(self);`: add `return`, or use edit()");
         } else {
-            change_object<T>(key, [&](T& state, T& pending) {
+            change_object<T>(types_.at<T>(), key, nullptr, [&](T& state, T& pending) {
                 pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
             });
         }
+    }
+
+    /// Makes a local change to a packed object without unpacking it. Calls change(form, start) with the plain form of
+    /// its state (crdt/detail/plain_form.hpp) and the bounds of its start(). The form must stay plain, and its
+    /// keep_last_change() must reduce it to the delta. Returns false, without any change, if change() does, or if the
+    /// case is not that simple. The caller then uses edit(), which must have the same result.
+    template <class T, class Change>
+    [[nodiscard]] bool change_packed(const object_type& type, std::string_view key, Change&& change) {
+        static_assert(!requires(T& state, crdt::byte_reader& in) { state.read_start(in); });
+        stored_object* const object = objects_.find(type, key);
+        if (object == nullptr || !can_rewrite(*object) || is_restricted_ ||
+            key.size() > options_.key_bytes_max) {
+            return false;
+        }
+        stored_object::state_buffer room;
+        typename T::plain_form form;
+        if (!crdt::detail::read_plain(object->encoded_state(room), form) ||
+            !std::forward<Change>(change)(form, start_of_packed(*object))) {
+            return false;
+        }
+        rewritten_.clear();
+        crdt::detail::write_plain(rewritten_, form);
+        return rewrite_locally(*object);
     }
 
     /// Joins a received delta. Creates the object if needed, and returns the object's index. If the type is unknown,
@@ -119,7 +142,7 @@ public:
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
 
     /// Like the overload above, but takes the state of `copy`, which object_type::create() made and stage() filled.
-    std::size_t restore(std::unique_ptr<stored_object> copy);
+    std::size_t restore(std::unique_ptr<unpacked_object> copy);
 
     /// Writes the content and the deadline of `saved`, an unpacked object outside the store, as a new local change. They
     /// replace those of the object with its key. A type that cannot be removed is joined instead. Throws like edit().
@@ -128,11 +151,11 @@ public:
 
     /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
     /// had anything new. Ignores a slice that `known`, an unpacked object, contains. Throws crdt::decode_error.
-    bool stage(stored_object& copy, std::uint64_t type, const crdt::byte_source& slice,
+    bool stage(unpacked_object& copy, std::uint64_t type, const crdt::byte_source& slice,
                const stored_object* known = nullptr) const;
 
     /// Like join_state(), for an object that stage() has filled with slices in the version with the id `type`.
-    std::optional<std::size_t> join_staged(std::uint64_t type, std::unique_ptr<stored_object> copy);
+    std::optional<std::size_t> join_staged(std::uint64_t type, std::unique_ptr<unpacked_object> copy);
 
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
@@ -194,7 +217,8 @@ public:
     /// Approximate number of changes in the pending deltas.
     [[nodiscard]] std::size_t pending_changes() const noexcept { return pending_changes_; }
 
-    /// Returns the objects with pending changes, sorted by type id and key; valid until a change or sweep_pending().
+    /// Returns the objects with pending changes, sorted by type id and key; valid until the store is used
+    /// in any other way than by write_pending() and settle().
     [[nodiscard]] std::span<stored_object* const> sorted_pending();
 
     /// Clears an object's pending delta once a batch contains it. Call sweep_pending() afterwards.
@@ -316,7 +340,7 @@ public:
 
     /// Returns an object of this store as a typed_object, and keeps it in that form for a while.
     [[nodiscard]] const stored_object& use(const stored_object& object) const {
-        return object.is_used_ ? object : begin_use(object.index());
+        return is_in_use(object) ? object : begin_use(objects_.at(object.index()));
     }
 
     /// Like use(), but the object does not count as being in demand.
@@ -360,8 +384,9 @@ public:
     /// The large tables that changes have dropped. The replicator frees a part of them in each tick.
     [[nodiscard]] crdt::reclaimer& reclaimer() noexcept { return reclaimer_; }
 
-    /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
-    [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t index);
+    /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use,
+    /// or is packed. pack() closes the gaps between packed objects.
+    [[nodiscard]] std::unique_ptr<unpacked_object> relocate(std::size_t index);
 
     /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present
     /// incarnation has written nothing.
@@ -408,17 +433,14 @@ private:
         Object& object;
     };
 
+    /// `hint` is null, or the argument for object_table::find().
     template <class T, class Change>
-    void change_object(std::string_view key, Change&& change) {
-        const object_type& type = types_.at<T>();
+    void change_object(const object_type& type, std::string_view key, std::size_t* hint, Change&& change) {
         std::unique_ptr<tentative_change> trial;
         if (is_restricted_ || key.size() > options_.key_bytes_max) [[unlikely]] {
             trial = begin_restricted_change(type, key);
         }
-        auto& object = static_cast<typed_object<T>&>(find_or_create(type, key));
-        // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
-        note_pending(object);
-        note_change(object);
+        auto& object = static_cast<typed_object<T>&>(begin_change(type, key, hint));
         const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
         const crdt::detail::value_limit::scope limited(value_limit_);
@@ -436,6 +458,11 @@ private:
             trial->commit();
         }
     }
+
+    /// Finds or creates an object, and records a local change of it. If an edit then throws halfway, the changes that
+    /// it has made are still sent.
+    [[nodiscard]] unpacked_object& begin_change(const object_type& type, std::string_view key,
+                                                std::size_t* hint);
 
     /// Throws like check_change(). Returns null unless the previous version of the type is selected.
     [[nodiscard]] std::unique_ptr<tentative_change> begin_restricted_change(const object_type& type,
@@ -469,6 +496,8 @@ private:
     }
 
     void note_replacement(const stored_object& object) const noexcept;
+    /// Reserves memory, so that note_pending() cannot throw after an object has changed.
+    void reserve_pending();
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
     [[noreturn]] void refuse_growth() const;
@@ -483,9 +512,36 @@ private:
         last_removal_ = is_removed ? changes_ : last_removal_;
     }
 
-    /// These two return an unpacked object.
-    [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
-    [[nodiscard]] stored_object& begin_use(std::size_t index) const;
+    [[nodiscard]] unpacked_object& find_or_create(const object_type& type, std::string_view key);
+    [[nodiscard]] unpacked_object& begin_use(stored_object& object) const;
+    [[nodiscard]] unpacked_object& create(const object_type& type, std::string_view key);
+
+    /// `found` is the result of a search for this type and key.
+    [[nodiscard, gnu::always_inline]] unpacked_object&
+    use_or_create(stored_object* found, const object_type& type, std::string_view key) {
+        if (found == nullptr) [[unlikely]] {
+            return create(type, key);
+        }
+        return is_in_use(*found) ? static_cast<unpacked_object&>(*found) : begin_use(*found);
+    }
+
+    [[nodiscard]] static bool is_in_use(const stored_object& object) noexcept {
+        return !object.is_packed() && object.unpacked().is_used_;
+    }
+
+    /// True if an object is packed, and needs no record of a change beside its new state. Subscribers need a delta. A
+    /// pending change is derived from the state, so that state must stay.
+    [[nodiscard]] bool can_rewrite(const stored_object& object) const noexcept {
+        return object.is_packed() && !object.is_pending() && !is_watched(object);
+    }
+
+    [[nodiscard]] static crdt::used_numbers start_of_packed(const stored_object& object);
+    /// Completes change_packed() with the state in `rewritten_`.
+    [[nodiscard]] bool rewrite_locally(stored_object& object);
+    /// Joins a delta in the latest version without unpacking anything. `found` may be null. Returns the object; null if
+    /// the case is not that simple.
+    [[nodiscard]] stored_object* join_packed(stored_object* found, const object_type& type,
+                                             std::string_view key, std::span<const std::byte> delta);
 
     void erase(stored_object& object) noexcept;
 
@@ -496,9 +552,16 @@ private:
     [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
 
     /// Calls `change(object)`, which returns true if the object has changed. Returns the object in that case, otherwise
-    /// null. If `change` throws, an object that was created for this call is removed.
+    /// null. If `change` throws, an object that was created for this call is removed. `found` is as in use_or_create().
     template <class Change>
-    stored_object* change_from_bytes(const object_type& type, std::string_view key, Change&& change);
+    stored_object* change_from_bytes(stored_object* found, const object_type& type, std::string_view key,
+                                     Change&& change);
+    stored_object& join_latest(stored_object* found, const object_type& type, std::string_view key,
+                               std::span<const std::byte> delta);
+    std::optional<std::size_t> join_previous(const object_type& type, std::string_view key,
+                                             std::span<const std::byte> delta);
+    std::optional<std::size_t> notify_joined(const stored_object& changed,
+                                             std::span<const std::byte> delta) noexcept;
     std::optional<std::size_t> notify_elsewhere(const stored_object* changed) noexcept;
 
     const type_registry& types_;
@@ -507,11 +570,18 @@ private:
     object_table objects_;
     std::vector<erasure_observer*> erasure_observers_;
     const std::unique_ptr<working_set> working_set_;
-    std::vector<stored_object*> pending_;
+    /// The indices of the objects with pending changes, and how many of these were settled since sweep_pending().
+    std::vector<std::uint32_t> pending_;
+    std::size_t settled_ = 0;
     std::size_t pending_changes_ = 0;
     bool is_kept_together_ = false;
-    /// A buffer that sorted_pending() reuses.
+    /// The result of sorted_pending(), and a buffer that it reuses.
+    std::vector<stored_object*> sorted_;
     std::vector<object_order> order_;
+    /// A buffer for the new state of a packed object.
+    crdt::byte_writer rewritten_;
+    /// The result of the last find_or_skip(), since a batch has runs of one type.
+    const object_type* recent_type_ = nullptr;
     std::uint64_t changes_ = 0;
     crdt::hybrid_clock clock_;
     std::function<std::uint64_t()> wall_us_;

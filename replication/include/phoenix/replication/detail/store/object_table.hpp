@@ -6,6 +6,7 @@
 
 #include <phoenix/crdt/detail/hash_index.hpp>
 #include <phoenix/crdt/detail/prefetch.hpp>
+#include <phoenix/replication/detail/store/object_slabs.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
@@ -24,6 +25,8 @@ namespace phoenix::replication {
 /// The index that a search returns if it finds nothing.
 inline constexpr std::size_t no_index = std::numeric_limits<std::size_t>::max();
 
+struct packed_contents;
+
 class object_table {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return by_name_.size(); }
@@ -32,7 +35,10 @@ public:
     [[nodiscard]] std::size_t indices() const noexcept;
 
     /// Precondition: the index is in use.
-    [[nodiscard]] stored_object& at(std::size_t index) const noexcept { return *owner_of(index); }
+    [[nodiscard, gnu::always_inline]] stored_object& at(std::size_t index) const noexcept {
+        const handle found = handle_of(index);
+        return is_unpacked(found) ? *unpacked_[found / 2] : slabs_.at(found);
+    }
 
     /// Returns null if the index is free. `index` may be out of range.
     [[nodiscard]] stored_object* find_at(std::size_t index) const noexcept {
@@ -42,51 +48,93 @@ public:
 
     /// Returns null if there is no such object.
     [[nodiscard]] stored_object* find(const object_type& type, std::string_view key) const noexcept {
-        return is_named(recent_, type, key) ? recent_ : find(type, key, hash_of(type, key));
+        return is_named(recent_, type, key) ? recent_ : search(type, key);
+    }
+
+    /// Like find(), for a key that probably differs from the last one. Caches the object for the next find().
+    [[nodiscard]] stored_object* search(const object_type& type, std::string_view key) const noexcept;
+
+    /// Like search(), but tries the index `hint` first, and updates `hint`.
+    [[nodiscard, gnu::always_inline]] stored_object* find(const object_type& type, std::string_view key,
+                                                          std::size_t& hint) const noexcept {
+        if (hint != no_index) {
+            if (stored_object* const guess = find_at(hint); is_named(guess, type, key)) {
+                return guess;
+            }
+        }
+        stored_object* const found = search(type, key);
+        hint = found != nullptr ? found->index() : no_index;
+        return found;
     }
 
     /// Looks up an object and caches it for the next find(). Tries index `hint` first, and updates `hint`.
     void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
-        recent_ = find_at(hint);
-        if (const stored_object* const found = find(type, key)) {
-            hint = found->index();
-        }
+        recent_ = find(type, key, hint);
     }
 
-    /// The three steps of object_prefetcher. `hash` comes from hash_of(), and `bytes` is the size of the object.
+    /// False if the objects are so few that they are probably in the CPU cache.
+    [[nodiscard]] bool gains_by_prefetching() const noexcept { return size() > 2048; }
+
+    /// The three steps of object_prefetcher. `hash` comes from hash_of(), and `bytes` is the size of an unpacked
+    /// object.
     void prefetch_index(std::uint64_t hash) const noexcept { by_name_.prefetch(hash); }
 
     /// Returns the probable index of the object, or no_index.
     [[nodiscard]] std::size_t prefetch_address(std::uint64_t hash) const noexcept;
     void prefetch_object(std::size_t index, std::size_t bytes) const noexcept;
 
-    struct found_object {
-        stored_object& object;
-        bool is_new;
-    };
+    /// Adds an empty object. Throws errc::limit_exceeded if there are 2^31 objects already. Precondition: there is none
+    /// with this type and key.
+    unpacked_object& create(const object_type& type, std::string_view key);
 
-    /// Throws errc::limit_exceeded if there are 2^32 - 1 objects already.
-    [[nodiscard]] found_object find_or_create(const object_type& type, std::string_view key) {
-        return is_named(recent_, type, key) ? found_object{*recent_, false} : search_or_create(type, key);
-    }
+    /// Like create(), for a packed object.
+    stored_object& create(const packed_contents& contents);
 
     void erase(stored_object& gone) noexcept;
 
-    /// Puts `copy`, which may have the other form, into the place of its original. Returns the original.
-    [[nodiscard]] std::unique_ptr<stored_object> replace(std::size_t index,
-                                                         std::unique_ptr<stored_object> copy) noexcept;
+    // --- Changes of form and place. They keep the object's entry, and change nothing if they throw.
+
+    /// Puts `copy` into the place of a packed object. The block stays as it is until pack().
+    unpacked_object& unpack(stored_object& packed, std::unique_ptr<unpacked_object> copy);
+
+    /// Returns the packed form from which an object was unpacked, or null.
+    [[nodiscard]] const stored_object* origin_of(const unpacked_object& object) const noexcept {
+        return object.block_ != 0 ? &slabs_.at(object.block_) : nullptr;
+    }
+
+    /// Replaces an object by its packed form. Without `contents`, that is its origin_of().
+    stored_object& pack(unpacked_object& object, const packed_contents* contents);
+
+    /// Frees the origin_of() an object that stays unpacked.
+    void drop_origin(unpacked_object& object) noexcept;
+
+    /// Gives a packed object another state. Both states must be plain. The object stays in place if the state fits.
+    stored_object& rewrite(stored_object& packed, std::span<const std::byte> state);
+
+    /// Puts `copy` into the place of its original, which it returns.
+    [[nodiscard]] std::unique_ptr<unpacked_object> replace(unpacked_object& original,
+                                                           std::unique_ptr<unpacked_object> copy) noexcept;
+
+    [[nodiscard]] bool needs_tidying() const noexcept {
+        return !abandoned_.empty() || slabs_.may_be_sparse();
+    }
+
+    /// Frees the blocks that rewrite() has left, and closes some gaps between packed objects, which moves them.
+    void tidy() noexcept;
 
     /// Frees memory after many objects were erased.
     void shrink();
 
     /// Records the number of an object's change. Numbers must not decrease.
     void set_changed(stored_object& object, std::uint64_t number) noexcept {
-        object.changed_ = groups_[object.index_ / group_size].changed = number;
+        groups_[object.index_ / group_size].changed = number;
+        object.changed_low_ = static_cast<std::uint32_t>(number);
+        object.changed_high_ = static_cast<std::uint32_t>(number >> 32) & 0xff'ffffU;
     }
 
     /// Records whether an object is removed, that is, invisible to readers.
     void set_removed(stored_object& object, bool is_removed) noexcept {
-        if (object.is_removed_ != is_removed) {
+        if (object.is_removed() != is_removed) {
             toggle_removed(object);
         }
     }
@@ -116,9 +164,11 @@ public:
 private:
     static constexpr std::size_t group_size = 64;
     /// Indices per `page`. Smaller arrays would be scattered among the objects, and each would pin a page of memory.
-    static constexpr std::size_t page_size = 8 * group_size;
+    static constexpr std::size_t page_size = 16 * group_size;
 
-    using page = std::array<std::unique_ptr<stored_object>, page_size>;
+    /// A handle of `slabs_`, or else twice a position in `unpacked_`, plus 1. It is 0 for a free index.
+    using handle = object_slabs::handle;
+    using page = std::array<handle, page_size>;
 
     struct group {
         /// The number of the last change of any object in the group.
@@ -128,7 +178,9 @@ private:
         std::uint64_t removed = 0;
     };
 
-    [[nodiscard]] std::unique_ptr<stored_object>& owner_of(std::size_t index) const noexcept {
+    [[nodiscard]] static bool is_unpacked(handle object) noexcept { return object % 2 != 0; }
+
+    [[nodiscard]] handle& handle_of(std::size_t index) const noexcept {
         return (*pages_[index / page_size])[index % page_size];
     }
 
@@ -144,9 +196,11 @@ private:
         return object != nullptr && &object->type() == &type && object->key() == key;
     }
 
-    [[nodiscard]] stored_object* find(const object_type& type, std::string_view key,
-                                      std::uint64_t hash) const noexcept;
-    [[nodiscard]] found_object search_or_create(const object_type& type, std::string_view key);
+    /// Reserves memory for add(), and returns the index of the next object.
+    [[nodiscard]] std::size_t make_room();
+    void add(std::size_t index, handle place) noexcept;
+    [[nodiscard]] handle add_unpacked(std::unique_ptr<unpacked_object> object);
+    void erase_unpacked(handle place) noexcept;
     void toggle_removed(stored_object& object) noexcept;
 
     /// Returns the first index at or after `from` whose bit is set in `bits_of(group)`, or `no_index`.
@@ -157,6 +211,11 @@ private:
     std::vector<group> groups_;
     /// The objects, by index. A page is null while none of its indices is in use.
     std::vector<std::unique_ptr<page>> pages_;
+    object_slabs slabs_;
+    /// In any order, without gaps.
+    std::vector<std::unique_ptr<unpacked_object>> unpacked_;
+    /// Blocks without an object, to which references may remain until the turn ends.
+    std::vector<handle> abandoned_;
     /// All groups before this one are full.
     std::size_t first_free_ = 0;
     crdt::detail::hash_index<std::uint32_t> by_name_;
@@ -188,7 +247,7 @@ inline void prefetch_ahead(std::span<stored_object* const> all, std::size_t at) 
     constexpr std::size_t distance = 12;
     const stored_object* const later = all[std::min(at + distance, all.size() - 1)];
     crdt::detail::prefetch(later);
-    crdt::detail::prefetch(static_cast<const unpacked_object*>(later) + 1);
+    crdt::detail::prefetch(reinterpret_cast<const std::byte*>(later) + sizeof(unpacked_object));
 }
 
 /// Loads objects into the CPU cache shortly before they are used, so that the cache misses overlap with other work.
@@ -215,6 +274,9 @@ public:
 
     /// Announces the next object that will be used. The object need not exist.
     void announce(const object_type& type, std::string_view key) noexcept {
+        if (!table_.gains_by_prefetching()) {
+            return;
+        }
         const std::uint64_t hash = object_table::hash_of(type, key);
         table_.prefetch_index(hash);
         announced_[end_++ % capacity] = {hash, type.object_bytes()};

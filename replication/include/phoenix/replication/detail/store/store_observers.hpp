@@ -14,7 +14,8 @@
 
 namespace phoenix::replication {
 
-/// An observer that is called after each change. Must not change the store.
+/// An observer that is called after each change. Must not change the store. The object is unpacked, unless its state is
+/// plain (crdt/detail/plain_form.hpp).
 class change_observer {
 public:
     virtual ~change_observer() = default;

@@ -1,8 +1,9 @@
-// The implementation of stored_object for one C++ type.
+// The implementation of unpacked_object for one C++ type.
 #pragma once
 
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -180,6 +181,11 @@ public:
     /// True if the pending delta is not bottom.
     [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
 
+    /// The same for an object in either form.
+    [[nodiscard]] static bool has_delta(const stored_object& object) {
+        return object.is_packed() ? object.is_pending() : from(object).has_delta();
+    }
+
     /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
     /// other nodes get whatever `pending` contains by then. If `effect` is not null, also adds the change to `effect`.
     template <class Change>
@@ -200,6 +206,14 @@ public:
         if (effect != nullptr) [[unlikely]] {
             add_effect(std::unique_ptr<pending_state>(earlier), *effect);
         }
+    }
+
+    bool join_plain([[maybe_unused]] std::span<const std::byte> delta) override {
+        if constexpr (crdt::detail::has_plain_form<T>) {
+            typename T::plain_form plain;
+            return crdt::detail::read_plain(delta, plain) && state_.join_plain(plain);
+        }
+        return false;
     }
 
     void join(std::span<const std::byte> delta, object_delta* effect) override {
@@ -226,7 +240,7 @@ public:
         return from(other).state_.leq(state_);
     }
 
-    [[gnu::cold]] void absorb(stored_object& other, object_delta* effect) override {
+    [[gnu::cold]] void absorb(unpacked_object& other, object_delta* effect) override {
         T& theirs = static_cast<typed_object&>(other).state_;
         constexpr crdt::slice_purpose purpose = crdt::slice_purpose::transfer;
         // Without start(), replace() would lose the numbers that collect() has left in the state.
@@ -241,7 +255,7 @@ public:
         }
     }
 
-    [[gnu::cold]] void restore(stored_object& copy,
+    [[gnu::cold]] void restore(unpacked_object& copy,
                                [[maybe_unused]] const crdt::replica_id* writer) override {
         T& restored = static_cast<typed_object&>(copy).state_;
         if (pending_ != nullptr) {
@@ -300,13 +314,14 @@ public:
         return false;
     }
 
-    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const override {
+    [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>
+    slice(crdt::slice_cursor& cursor) const override {
         if constexpr (crdt::sliceable<T>) {
-            std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+            std::unique_ptr<unpacked_object> made(new typed_object(type(), key()));
             static_cast<typed_object&>(*made).state_ = state_.slice(cursor);
             return made;
         }
-        return stored_object::slice(cursor);
+        return unpacked_object::slice(cursor);
     }
 
     bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
@@ -450,9 +465,9 @@ public:
         return restorable<part>;
     }
 
-    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>
+    [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>
     part_of(std::span<const crdt::replica_id> writers) const override {
-        std::unique_ptr<stored_object> part;
+        std::unique_ptr<unpacked_object> part;
         if constexpr (crdt::removable<T>) {
             part = copy();
             static_cast<typed_object&>(*part).state_.keep_only(writers);
@@ -460,7 +475,7 @@ public:
         return part;
     }
 
-    [[nodiscard]] std::unique_ptr<stored_object> clone() const override {
+    [[nodiscard]] std::unique_ptr<unpacked_object> clone() const override {
         return pending_ == nullptr ? copy() : nullptr;
     }
 
@@ -488,8 +503,8 @@ private:
     struct pending_state;
 
     /// Returns a new object with the same state and without pending changes.
-    [[nodiscard]] std::unique_ptr<stored_object> copy() const {
-        std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+    [[nodiscard]] std::unique_ptr<unpacked_object> copy() const {
+        std::unique_ptr<unpacked_object> made(new typed_object(type(), key()));
         static_cast<typed_object&>(*made).state_.join(state_);
         made->start_above(start());
         return made;
@@ -577,7 +592,7 @@ public:
     [[nodiscard]] const T* operator->() const noexcept { return state_; }
 
 private:
-    std::unique_ptr<const stored_object> decoded_;
+    std::unique_ptr<const unpacked_object> decoded_;
     const T* state_;
 };
 

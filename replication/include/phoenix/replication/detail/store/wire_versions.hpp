@@ -25,7 +25,7 @@ public:
     bool select(const member_search& find_without, const type_filter& is_pending);
 
     [[nodiscard]] std::uint64_t id_of(const object_type& type) const noexcept {
-        const limited_type* const limited = find(type);
+        const limited_type* const limited = is_any_limited() ? find(type) : nullptr;
         return limited != nullptr ? limited->id : type.id();
     }
 
