@@ -65,7 +65,7 @@ constexpr std::size_t further_repeat = 0x80;
         return {};
     }
     *last_repeat &= ~std::byte{further_repeat};
-    return {room.data(), std::ranges::copy(state.subspan(copied), next).out};
+    return {room.data(), std::copy(state.data() + copied, state.data() + state.size(), next)};
 }
 
 /// Reverses drop_repeats() up to the last repeat, and removes those bytes from `stored`. `size` is the number of bytes
@@ -153,7 +153,7 @@ object_slabs::handle packed_object::write(object_slabs& slabs, object_slabs::han
         std::memmove(next, contents.start.data(), contents.start.size());
         next += contents.start.size();
     }
-    std::ranges::copy(rest, next);
+    std::copy(rest.data(), rest.data() + rest.size(), next);
     return block;
 }
 
