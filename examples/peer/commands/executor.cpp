@@ -781,6 +781,13 @@ outcome executor::run(client_state& client, const command& what, std::span<const
     });
 }
 
+void executor::run_to_end(client_state& client, const command& what,
+                          std::span<const std::string_view> request, reply_writer& reply) {
+    for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
+        step = resume(client, reply);
+    }
+}
+
 outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
     return reply_from(*client.last, client.reply_begin, reply, [&] {
@@ -840,9 +847,7 @@ key_kind executor::admit_scripted(client_state& client, const command& what,
 void executor::run_scripted(client_state& client, const command& what,
                             std::span<const std::string_view> request, reply_writer& reply) {
     stats_.count_call(what);
-    for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
-        step = resume(client, reply);
-    }
+    run_to_end(client, what, request, reply);
     if (what.has(command_flag::write)) {
         keys_->keep_together();
     }
@@ -880,9 +885,7 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
         }
         refuse_if_full(what);
         stats_.count_call(what);
-        for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {
-            step = resume(caller, reply);
-        }
+        run_to_end(caller, what, request, reply);
     } catch (const command_error& refused) {
         stats_.count_rejection(request, refused.what());
         reply.error(refused.what());
@@ -911,14 +914,18 @@ std::unique_ptr<transaction> executor::admit_on_shard(const raft_request& wanted
     return wanted.is_block ? std::move(block) : nullptr;
 }
 
+auto executor::enter_shard(keyspace& shard) noexcept {
+    return scope_guard([this, ordinary = std::exchange(keys_, &shard)] {
+        keys_ = ordinary;
+        shard_tag_.reset();
+    });
+}
+
 void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply) {
     if (wanted.commands.empty()) {
         return;
     }
-    const scope_guard restore([this, ordinary = std::exchange(keys_, &shard)] {
-        keys_ = ordinary;
-        shard_tag_.reset();
-    });
+    const auto restore = enter_shard(shard);
     client_state caller;
     caller.protocol = wanted.protocol;
     try {
@@ -935,10 +942,16 @@ void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_w
     if (!wanted.is_block) {
         request.assign(wanted.commands.front().begin(), wanted.commands.front().end());
     }
-    for (outcome step = run(caller, *find_command(request[0]), request, reply);
-         step.what == outcome::kind::pause;) {
-        step = resume(caller, reply);
-    }
+    run_to_end(caller, *find_command(request[0]), request, reply);
+}
+
+void executor::run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
+                            reply_writer& reply) {
+    const auto restore = enter_shard(shard);
+    shard_tag_ = ""; // only scripts look at it
+    client_state caller;
+    caller.protocol = reply.protocol();
+    run_to_end(caller, what, request, reply);
 }
 
 void executor::run_queued(client_state& client, std::span<const std::string_view> request,
@@ -954,10 +967,7 @@ void executor::run_queued(client_state& client, std::span<const std::string_view
         }
     }
     stats_.count_call(what);
-    outcome done = run(client, what, request, reply);
-    while (done.what == outcome::kind::pause) {
-        done = resume(client, reply);
-    }
+    run_to_end(client, what, request, reply);
 }
 
 } // namespace resp

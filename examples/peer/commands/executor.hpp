@@ -284,6 +284,10 @@ public:
     /// for the commands of scripts. Errors become the reply. A request without commands has no reply.
     void run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply);
 
+    /// Like the overload above, for one command with a raft_handler that this peer has admitted.
+    void run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
+                      reply_writer& reply);
+
     /// True during run_on_shard().
     [[nodiscard]] bool is_on_shard() const noexcept { return shard_tag_.has_value(); }
 
@@ -385,6 +389,11 @@ private:
     /// Calls the command's handler; an error becomes the reply.
     outcome run(client_state& client, const command& what, std::span<const std::string_view> request,
                 reply_writer& reply);
+    /// Like run(), but never pauses.
+    void run_to_end(client_state& client, const command& what, std::span<const std::string_view> request,
+                    reply_writer& reply);
+    /// Makes keys() return those of a shard for as long as the result lives.
+    [[nodiscard]] auto enter_shard(keyspace& shard) noexcept;
     /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
     template <class Act>
     outcome reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act);

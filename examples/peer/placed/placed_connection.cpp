@@ -2,7 +2,6 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/pubsub_commands.hpp>
@@ -22,20 +21,31 @@ namespace {
 
 constexpr net::nanoseconds placed_timeout = std::chrono::seconds(5);
 
+/// Once a connection owes this much, its next request waits until all earlier ones are answered.
+constexpr std::size_t owed_replies_max = 64;
+constexpr std::size_t owed_bytes_max = 256UL * 1024;
+
 /// A query may run on several replicas, so it must have no effects.
+[[nodiscard]] replication::operation_kind operation_kind_of(const command& what) {
+    if (what.has(command_flag::deny_oom)) {
+        return replication::operation_kind::update;
+    }
+    // The replica applies its memory limit to each command of a script.
+    const bool has_effects =
+        what.has(command_flag::write) || what.handler == run_publish || what.name == "eval";
+    return has_effects ? replication::operation_kind::shrink : replication::operation_kind::query;
+}
+
 [[nodiscard]] replication::operation_kind operation_kind_of(const raft_request& wanted) {
     auto kind = replication::operation_kind::query;
     for (const std::vector<std::string>& each : wanted.commands) {
-        const command& what = *find_command(each.front());
-        if (what.has(command_flag::deny_oom)) {
-            return replication::operation_kind::update;
-        }
-        // The replica applies its memory limit to each command of a script.
-        if (what.has(command_flag::write) || what.handler == run_publish || what.name == "eval") {
-            kind = replication::operation_kind::shrink;
-        }
+        kind = std::min(kind, operation_kind_of(*find_command(each.front())));
     }
     return kind;
+}
+
+[[nodiscard]] std::string describe_error(const std::system_error& e) {
+    return "ERR " + std::string(e.what());
 }
 
 [[nodiscard]] bool has_missed_token(const replication::result<>& status) {
@@ -64,40 +74,151 @@ constexpr net::nanoseconds placed_timeout = std::chrono::seconds(5);
 
 } // namespace
 
-net::task<> placed_connection::execute(arguments request, reply_writer& reply) {
-    const std::size_t begin = reply.size();
+// --- Pipelines.
+
+void placed_connection::accept(arguments request, reply_writer& reply) {
     const command& what = *client_.last;
     ++requests_;
+    // Blocks and scripts need the preparations of gather().
+    if (client_.raft_block == nullptr && what.raft_handler != nullptr &&
+        try_here(shard_of(request[static_cast<std::size_t>(what.first_key)]), what, request, reply)) {
+        return;
+    }
+    const std::size_t begin = reply.size();
     try {
-        raft_request wanted{client_.protocol};
-        raft_request_builder builder(run_, client_, wanted);
-        std::uint32_t shard = 0;
-        if (const std::unique_ptr<transaction> block = std::move(client_.raft_block)) {
-            wanted.is_block = true;
-            block->for_each([&builder](arguments each) { builder.add(*find_command(each[0]), each); });
-            shard = shard_of(block->placed_key());
-        } else {
-            builder.add(what, request);
-            shard = shard_of(request[static_cast<std::size_t>(what.first_key)]);
-        }
-        const std::uint64_t failures = failures_;
-        const std::string answer = co_await send(shard, std::move(wanted));
-        reply.raw(answer);
-        if (failures_ != failures) {
-            run_.stats().count_reply(what, answer);
-        }
+        gather(what, request, reply);
     } catch (...) {
-        reply_failure(reply, begin,
-                      [](const std::system_error& e) { return "ERR " + std::string(e.what()); });
+        reply_failure(reply, begin, describe_error);
         run_.stats().count_reply(what, reply.since(begin));
     }
 }
+
+bool placed_connection::try_here(std::uint32_t shard, const command& what, arguments request,
+                                 reply_writer& reply) {
+    const replication::operation_kind kind = operation_kind_of(what);
+    const bool is_write = kind != replication::operation_kind::query;
+    if ((is_write && keys_.awaits_disk()) || std::ranges::count(owed_, shard, &owed_reply::shard) > 0) {
+        return false;
+    }
+    visit& own = visits_[shard];
+    replication::shard_companion* const copy = raw_.visit(shard, kind, seen_, own.incarnation);
+    if (copy == nullptr) {
+        return false;
+    }
+    run_.run_on_shard(placed_keys::keys_of(*copy), what, request, reply);
+    if (is_write) {
+        own.has_written = true;
+        note_write(shard, requests_);
+    }
+    return true;
+}
+
+void placed_connection::gather(const command& what, arguments request, const reply_writer& reply) {
+    raft_request wanted{client_.protocol};
+    raft_request_builder builder(run_, client_, wanted);
+    std::uint32_t shard = 0;
+    if (const std::unique_ptr<transaction> block = std::move(client_.raft_block)) {
+        wanted.is_block = true;
+        block->for_each([&builder](arguments each) { builder.add(*find_command(each[0]), each); });
+        shard = shard_of(block->placed_key());
+        owed_bytes_ += block->held_bytes();
+    } else {
+        builder.add(what, request);
+        shard = shard_of(request[static_cast<std::size_t>(what.first_key)]);
+    }
+    for (const std::string_view each : request) {
+        owed_bytes_ += each.size();
+    }
+    owed_bytes_ += owes_replies() ? deferred().size() : 0;
+    owed_.push_back({shard, &what, requests_, std::move(wanted), reply.without_sharing()});
+}
+
+bool placed_connection::can_overlap(arguments request) const {
+    if (owed_.size() >= window_ || owed_bytes_ + owed_.back().following.size() >= owed_bytes_max) {
+        return false;
+    }
+    // Whatever the executor does with such a command, it neither waits nor looks at other keys.
+    const command* const what = request.size() < 2 ? nullptr : find_command(request[0]);
+    return what != nullptr && what->raft_handler != nullptr && what->first_key == 1 && what->last_key == 1 &&
+           run_.options().kind_of(request[1]) == key_kind::placed;
+}
+
+net::task<> placed_connection::reply_next(reply_writer& reply) {
+    if (!owed_.front().answer) {
+        co_await send_gathered();
+    }
+    owed_reply& next = owed_.front();
+    const std::size_t begin = reply.size();
+    try {
+        reply.raw(*next.answer);
+    } catch (...) {
+        reply_failure(reply, begin, describe_error);
+        run_.stats().count_reply(*next.what, reply.since(begin));
+    }
+    reply.take_messages(next.following);
+    owed_.pop_front();
+}
+
+net::task<> placed_connection::send_gathered() {
+    std::vector<net::task<>> lines;
+    for (auto each = owed_.begin(); each != owed_.end(); ++each) {
+        if (std::ranges::find(owed_, each->shard, &owed_reply::shard) == each) {
+            lines.push_back(send_in_order(each->shard));
+        }
+    }
+    co_await net::when_all(std::move(lines));
+    std::size_t largest = 1;
+    for (const owed_reply& each : owed_) {
+        largest = std::max(largest, each.answer->size());
+    }
+    window_ = std::clamp<std::size_t>(owed_bytes_max / largest, 1, std::min(2 * window_, owed_replies_max));
+    owed_bytes_ = 0;
+}
+
+net::task<> placed_connection::send_in_order(std::uint32_t shard) {
+    for (owed_reply& each : owed_) {
+        if (each.shard == shard) {
+            net::task<std::string> request = send(shard, std::move(each.wanted), each.number, each.what);
+            each.answer = co_await std::move(request);
+        }
+    }
+}
+
+// --- Tokens.
+
+void placed_connection::note_write(std::uint32_t shard, std::uint64_t request) {
+    last_write_ = std::max(last_write_, request);
+    client_.is_last_write_placed = true;
+    written_shards_[shard] = {.request = request};
+}
+
+void placed_connection::end_visit(std::uint32_t shard) {
+    const auto found = visits_.find(shard);
+    if (found == visits_.end()) {
+        return;
+    }
+    if (found->second.incarnation != 0) {
+        raw_.end_visit(shard, seen_, found->second.incarnation);
+    }
+    if (found->second.has_written) {
+        written_.set_part(raw_.token_part(shard), seen_.part(raw_.token_part(shard)));
+    }
+    visits_.erase(found);
+}
+
+void placed_connection::end_visits() {
+    while (!visits_.empty()) {
+        end_visit(visits_.begin()->first);
+    }
+}
+
+// --- Requests.
 
 net::task<placed_connection::shard_replies> placed_connection::run_all(shard_requests requests) {
     ++requests_;
     std::vector<net::task<std::string>> calls;
     for (auto& each : requests) {
-        calls.push_back(send(each.first, std::move(each.second)));
+        calls.push_back(send(each.first, std::move(each.second), requests_, nullptr));
     }
     std::vector<std::string> answers = co_await net::when_all(std::move(calls));
     shard_replies replies;
@@ -108,28 +229,23 @@ net::task<placed_connection::shard_replies> placed_connection::run_all(shard_req
     co_return replies;
 }
 
-net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request wanted) {
+net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request wanted, std::uint64_t number,
+                                               const command* what) {
+    end_visit(shard);
     const replication::operation_kind kind = operation_kind_of(wanted);
     const replication::request_options extras{.token = &seen_, .shard = shard};
-    const std::uint64_t part = replication::unstable::raw(space_).token_part(shard);
+    const std::uint64_t part = raw_.token_part(shard);
     net::task<replication::result<replication::operation_reply>> request =
-        replication::unstable::raw(space_).call_raw(operation_, kind, {}, wanted.encode(),
-                                                    replication::consistency_level::local, placed_timeout,
-                                                    extras);
+        raw_.call_raw(keys_.operation(), kind, {}, wanted.encode(), replication::consistency_level::local,
+                      placed_timeout, extras);
     wanted.commands.clear();
     const replication::result<replication::operation_reply> done = co_await std::move(request);
     if (kind != replication::operation_kind::query && done.outcome != replication::outcome::rejected) {
         written_.set_part(part, seen_.part(part));
-        last_write_ = requests_;
-        client_.is_last_write_placed = true;
-        written_shards_[shard] = {.request = requests_};
+        note_write(shard, number);
     }
-    if (done || done.outcome == replication::outcome::unconfirmed) {
-        const std::vector<std::byte>& answer = done.value.value;
-        if (answer.empty()) {
-            ++failures_;
-            co_return "-UNKNOWN the command may have been applied: a replica has sent an empty reply\r\n";
-        }
+    const bool is_answered = done || done.outcome == replication::outcome::unconfirmed;
+    if (const std::vector<std::byte>& answer = done.value.value; is_answered && !answer.empty()) {
         co_return std::string(reinterpret_cast<const char*>(answer.data()), answer.size());
     }
     if (has_missed_token(done)) {
@@ -137,8 +253,12 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
         seen_.set_part(part, {});
     }
     reply_writer reply;
-    reply.error(describe_placed_failure(done));
-    ++failures_;
+    reply.error(is_answered ? "UNKNOWN the command may have been applied: a replica has sent an empty reply"
+                            : describe_placed_failure(done));
+    // The errors of commands count in the statistics of the replica.
+    if (what != nullptr) {
+        run_.stats().count_reply(*what, reply.bytes());
+    }
     co_return reply.bytes();
 }
 
@@ -152,6 +272,7 @@ void placed_connection::check_read(const replication::result<>& status) {
 }
 
 net::task<> placed_connection::catch_up(replication::shard_list shards) {
+    end_visits();
     if (!space_.options().is_cache) {
         const replication::result<replication::shard_list> heard = co_await space_.read_barrier(
             shards, replication::consistency_level::majority, placed_timeout, &seen_);
@@ -160,6 +281,7 @@ net::task<> placed_connection::catch_up(replication::shard_list shards) {
 }
 
 net::task<> placed_connection::confirm() {
+    end_visits();
     if (!space_.options().is_cache) {
         const replication::shard_list all = shards_with({});
         const replication::result<replication::shard_list> spread = co_await space_.write_barrier(
@@ -172,12 +294,13 @@ net::task<> placed_connection::confirm() {
 
 net::task<replication::key_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
                                                          std::size_t limit) {
+    end_visits();
     const replication::request_options extras{.token = &seen_};
     const replication::consistency_level level = space_.options().is_cache
                                                      ? replication::consistency_level::local
                                                      : replication::consistency_level::majority;
-    replication::result<replication::key_page> page = co_await replication::unstable::raw(space_).list_raw(
-        nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
+    replication::result<replication::key_page> page =
+        co_await raw_.list_raw(nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
     check_read(page);
     co_return std::move(page.value);
 }
@@ -186,6 +309,7 @@ net::task<bool> placed_connection::wait(std::size_t wanted, bool needs_disk, net
                                         std::size_t& copies) {
     constexpr net::nanoseconds pause = std::chrono::milliseconds(20);
     net::loop& here = co_await net::this_loop();
+    end_visits();
     const net::monotonic_time due = net::later(here.now(), timeout);
     const std::size_t possible = std::clamp<std::size_t>(wanted, 1, space_.options().factor);
     const auto in_memory = replication::consistency_level::nodes(possible);
@@ -225,12 +349,11 @@ net::task<> placed_connection::count_copies(std::uint32_t shard, replication::co
                                             net::nanoseconds timeout, std::size_t& copies) {
     // The replica first waits for the token. The level of a write without commands then covers all that it has.
     replication::causal_token token;
-    token.set_part(replication::unstable::raw(space_).token_part(shard),
-                   written_.part(replication::unstable::raw(space_).token_part(shard)));
+    token.set_part(raw_.token_part(shard), written_.part(raw_.token_part(shard)));
     const replication::request_options extras{.token = &token, .shard = shard};
     net::task<replication::result<replication::operation_reply>> request =
-        replication::unstable::raw(space_).call_raw(operation_, replication::operation_kind::shrink, {},
-                                                    raft_request().encode(), wanted, timeout, extras);
+        raw_.call_raw(keys_.operation(), replication::operation_kind::shrink, {}, raft_request().encode(),
+                      wanted, timeout, extras);
     const replication::result<replication::operation_reply> done = co_await std::move(request);
     copies = done.value.acknowledged.nodes.size();
 }

@@ -2,17 +2,23 @@
 //
 // A replica answers a request without waiting for the other replicas. The connection's causal token lets it read its
 // own writes, whichever replica gets its next request.
+//
+// A command runs at once if this peer has a copy of its shard. The other requests of a pipeline are gathered, and then
+// sent together. Those of one shard run in the order of their arrival, and all replies keep that order.
 #pragma once
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/executor.hpp>
 #include <peer/placed/placed_keys.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -29,10 +35,23 @@ public:
 
     /// All arguments must outlive this object.
     placed_connection(const placed_keys& keys, executor& run, client_state& client) noexcept
-        : space_(keys.space()), operation_(keys.operation()), run_(run), client_(client) {}
+        : keys_(keys), run_(run), client_(client) {}
 
-    /// Answers a request whose outcome was outcome::kind::place. `request` must stay valid until the task ends.
-    [[nodiscard]] net::task<> execute(arguments request, reply_writer& reply);
+    /// Takes a request whose outcome was outcome::kind::place. Either writes its reply, or owes it.
+    void accept(arguments request, reply_writer& reply);
+
+    /// True while reply_next() has something to write. The caller must then write other replies to deferred().
+    [[nodiscard]] bool owes_replies() const noexcept { return !owed_.empty(); }
+
+    /// Replies that are complete, but follow the last one that is owed. Precondition: owes_replies().
+    [[nodiscard]] reply_writer& deferred() noexcept { return owed_.back().following; }
+
+    /// True if the executor may get this request although replies are owed.
+    [[nodiscard]] bool can_overlap(arguments request) const;
+
+    /// Writes the oldest reply that is owed, and those that were deferred behind it. The first call carries out all
+    /// gathered requests, so no request may be accepted until nothing is owed. If cancelled, it loses their replies.
+    [[nodiscard]] net::task<> reply_next(reply_writer& reply);
 
     [[nodiscard]] std::uint32_t shards() const noexcept { return space_.options().shards; }
 
@@ -72,16 +91,47 @@ private:
         std::uint64_t request = 0;
     };
 
+    /// The use of this peer's copy of a shard: see raw_keyspace::visit().
+    struct visit {
+        std::uint64_t incarnation = 0;
+        bool has_written = false;
+    };
+
+    struct owed_reply {
+        std::uint32_t shard;
+        const command* what;
+        /// The value of `requests_` for this request.
+        std::uint64_t number;
+        raft_request wanted;
+        reply_writer following;
+        std::optional<std::string> answer = {};
+    };
+
+    /// Runs a command on this peer's copy, and returns true; or does nothing.
+    [[nodiscard]] bool try_here(std::uint32_t shard, const command& what, arguments request,
+                                reply_writer& reply);
+    /// Adds a request, or the client's block, to `owed_`. Throws command_error.
+    void gather(const command& what, arguments request, const reply_writer& reply);
+    /// Carries out the requests in `owed_` concurrently, but those of one shard in order.
+    [[nodiscard]] net::task<> send_gathered();
+    [[nodiscard]] net::task<> send_in_order(std::uint32_t shard);
+    /// Brings `seen_` and `written_` up to date for one shard, or for all.
+    void end_visit(std::uint32_t shard);
+    void end_visits();
+    void note_write(std::uint32_t shard, std::uint64_t request);
     /// Throws command_error if a read of several shards has failed.
     void check_read(const replication::result<>& status);
-    /// Returns the encoded reply, which may be an error.
-    [[nodiscard]] net::task<std::string> send(std::uint32_t shard, raft_request wanted);
+    /// Returns the encoded reply, which may be an error. If no replica answers, the error counts in the statistics of
+    /// `what`, unless that is null. `number` is the value of `requests_` for the request.
+    [[nodiscard]] net::task<std::string> send(std::uint32_t shard, raft_request wanted, std::uint64_t number,
+                                              const command* what);
     /// Asks the replicas of a shard, and sets `copies` to the number of those that have this connection's writes.
     [[nodiscard]] net::task<> count_copies(std::uint32_t shard, replication::consistency_level wanted,
                                            net::nanoseconds timeout, std::size_t& copies);
 
-    replication::keyspace& space_;
-    const std::uint64_t operation_;
+    const placed_keys& keys_;
+    replication::keyspace& space_ = keys_.space();
+    replication::raw_keyspace& raw_ = replication::unstable::raw(space_);
     executor& run_;
     client_state& client_;
     /// Names the data that the client has read or written. A part is dropped if no replica reaches it.
@@ -89,11 +139,16 @@ private:
     /// For each shard, the part of `seen_` after the last write.
     replication::causal_token written_;
     std::map<std::uint32_t, shard_copies> written_shards_;
-    /// The number of calls of execute() and run_all(), and its value at the last write.
+    std::map<std::uint32_t, visit> visits_;
+    /// In the order of arrival.
+    std::deque<owed_reply> owed_;
+    /// The size of the requests in `owed_`, and of the replies that are deferred before the last one.
+    std::size_t owed_bytes_ = 0;
+    /// The number of replies that may be owed. It grows only while they are small, since all of them are held at once.
+    std::size_t window_ = 4;
+    /// The number of calls of accept() and run_all(), and its value at the last write.
     std::uint64_t requests_ = 0;
     std::uint64_t last_write_ = 0;
-    /// The number of requests without a reply from a replica. Other errors count in the statistics of the replica.
-    std::uint64_t failures_ = 0;
 };
 
 } // namespace resp

@@ -58,13 +58,15 @@ placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout
     : space_(node.open_keyspace(
           {.name = "keys", .shards = layout.shards, .factor = layout.factor, .is_cache = is_cache})),
       operation_(replication::unstable::raw(space_).define_raw(
-          "resp.request", [this](const replication::operation_call& input) { return carry_out(input); })) {
+          "resp.request", [this](const replication::operation_call& input) { return carry_out(input); })),
+      awaits_disk_(replication::unstable::objects(node).types().at<redis_value>().kept() ==
+                   replication::durability::disk) {
     replication::unstable::raw(space_).set_companions(
         [&here](replication::object_store& objects) { return std::make_unique<shard_keys>(here, objects); });
 }
 
 keyspace& placed_keys::keys_of(replication::shard_companion& companion) {
-    return dynamic_cast<shard_keys&>(companion).keys();
+    return static_cast<shard_keys&>(companion).keys();
 }
 
 replication::operation_effect placed_keys::carry_out(const replication::operation_call& input) const {
@@ -75,8 +77,7 @@ replication::operation_effect placed_keys::carry_out(const replication::operatio
     run_->run_on_shard(keys, wanted, reply);
     const std::span<const std::byte> bytes = std::as_bytes(std::span(reply.bytes()));
     // A write without effect may rely on an earlier one that is not on disk yet.
-    return {.value = {bytes.begin(), bytes.end()},
-            .awaits_disk = input.objects.types().at<redis_value>().kept() == replication::durability::disk};
+    return {.value = {bytes.begin(), bytes.end()}, .awaits_disk = awaits_disk_};
 }
 
 std::string placed_keys::describe() const {

@@ -36,6 +36,9 @@ public:
     /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
     [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
 
+    /// True if each write is answered only once it is on the disk of a replica.
+    [[nodiscard]] bool awaits_disk() const noexcept { return awaits_disk_; }
+
     /// Returns the keys in the copy of a shard that has this companion.
     [[nodiscard]] static keyspace& keys_of(replication::shard_companion& companion);
 
@@ -47,6 +50,7 @@ private:
 
     replication::keyspace& space_;
     const std::uint64_t operation_;
+    const bool awaits_disk_;
     executor* run_ = nullptr;
 };
 

@@ -169,6 +169,11 @@ public:
         return made;
     }
 
+    /// Returns an empty writer with the same protocol and limit, whose content take_messages() can move.
+    [[nodiscard]] reply_writer without_sharing() const noexcept {
+        return reply_writer(protocol_, bytes_max_);
+    }
+
     void simple(std::string_view text);
     /// `text` begins with an error code, as in "ERR syntax error". Line breaks in `text` become spaces.
     void error(std::string_view text);

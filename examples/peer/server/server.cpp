@@ -240,9 +240,13 @@ private:
         return raft_ != nullptr && raft_->owes_replies();
     }
 
+    [[nodiscard]] bool owes_placed_replies() const noexcept {
+        return placed_ != nullptr && placed_->owes_replies();
+    }
+
     /// The writer for the reply to the current request.
     [[nodiscard]] reply_writer& next_reply() noexcept {
-        return owes_raft_replies() ? raft_->deferred() : reply_;
+        return owes_raft_replies() ? raft_->deferred() : owes_placed_replies() ? placed_->deferred() : reply_;
     }
 
     [[nodiscard]] bool can_overlap(request_parser::outcome next) const {
@@ -252,6 +256,10 @@ private:
     /// Writes all replies that wait for the Raft group, unless a request arrives first that can join their commit.
     /// Updates `next`, the parser's last result. Returns false if the connection must be closed.
     net::task<bool> finish_proposals(request_parser::outcome& next);
+    /// Writes all replies that a raft_connection or a placed_connection owes. Returns false if the connection must be
+    /// closed.
+    template <class Debtor>
+    net::task<bool> write_owed(Debtor& debtor);
     /// Passes input to the parser.
     void feed(std::span<const std::byte> data);
     /// Reads once, and keeps a copy of the input. Returns false at its end.
@@ -447,6 +455,13 @@ net::task<bool> connection::execute() {
                 co_return false;
             }
         }
+        if (owes_placed_replies() &&
+            (next != request_parser::outcome::request || !placed_->can_overlap(requests_.arguments()))) {
+            const bool goes_on = co_await write_owed(*placed_);
+            if (!goes_on) {
+                co_return false;
+            }
+        }
         if (next == request_parser::outcome::more) {
             if (!count_request()) [[unlikely]] {
                 reply_last_error(
@@ -492,7 +507,9 @@ net::task<bool> connection::execute() {
             reply_.clear();
             co_return false;
         }
-        if (done.what != outcome::kind::done) {
+        if (done.what == outcome::kind::place) {
+            placed()->accept(requests_.arguments(), next_reply());
+        } else if (done.what != outcome::kind::done) {
             const bool goes_on = co_await answer(done);
             if (!goes_on) {
                 co_return false;
@@ -525,8 +542,8 @@ net::task<bool> connection::answer(const outcome& asked) {
     const reply_writer& reply = next_reply();
     const std::size_t begin = reply.size();
     const bool goes_on = co_await await_reply(asked);
-    // Spanning requests and those on placed keys run partly in an executor, and so count their own replies.
-    if (goes_on && asked.what != outcome::kind::span && asked.what != outcome::kind::place) {
+    // Spanning requests run partly in an executor, and so count their own replies.
+    if (goes_on && asked.what != outcome::kind::span) {
         all_.run.stats().count_reply(*state_.last, reply.since(begin));
     }
     co_return goes_on;
@@ -537,9 +554,6 @@ net::task<bool> connection::await_reply(const outcome& asked) {
     case outcome::kind::agree:
     case outcome::kind::span:
         co_await agree(asked.what);
-        co_return true;
-    case outcome::kind::place:
-        co_await watching_presence(placed()->execute(requests_.arguments(), reply_));
         co_return true;
     case outcome::kind::visit: {
         const auto permit = co_await all_.visits.acquire();
@@ -612,7 +626,12 @@ net::task<bool> connection::finish_proposals(request_parser::outcome& next) {
     if (can_overlap(next)) {
         co_return !state_.login.is_revoked;
     }
-    for (bool is_first = true; raft_->owes_replies(); is_first = false) {
+    co_return co_await write_owed(*raft_);
+}
+
+template <class Debtor>
+net::task<bool> connection::write_owed(Debtor& debtor) {
+    for (bool is_first = true; debtor.owes_replies(); is_first = false) {
         if (reply_.size() >= (is_first ? 1 : std::min(flush_bytes, all_.options.backlog_bytes_max / 16))) {
             const bool has_room = co_await flush();
             if (!has_room) {
@@ -622,7 +641,7 @@ net::task<bool> connection::finish_proposals(request_parser::outcome& next) {
         if (is_ahead()) {
             co_await wait_for_reader();
         }
-        co_await watching_presence(raft_->reply_next(reply_));
+        co_await watching_presence(debtor.reply_next(reply_));
     }
     co_return !state_.login.is_revoked;
 }

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <span>
 #include <utility>
@@ -23,38 +24,54 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
     throw_error(errc::invalid_token, "reading a token: " + why);
 }
 
+/// The value of each character; 64 for those that are no digits.
+constexpr std::array<std::uint8_t, 256> base64_values = [] {
+    std::array<std::uint8_t, 256> values{};
+    values.fill(64);
+    for (std::uint8_t digit = 0; digit < 64; ++digit) {
+        values[static_cast<unsigned char>(base64_digits[digit])] = digit;
+    }
+    return values;
+}();
+
 [[nodiscard]] std::string to_base64(std::span<const std::byte> bytes) {
-    std::string text;
+    std::string text((4 * bytes.size() + 2) / 3, '\0');
+    char* next = text.data();
     std::uint32_t bits = 0;
     unsigned count = 0;
     for (const std::byte each : bytes) {
         bits = bits << 8 | std::to_integer<std::uint32_t>(each);
         for (count += 8; count >= 6; count -= 6) {
-            text += base64_digits[bits >> (count - 6) & 63];
+            *next++ = base64_digits[bits >> (count - 6) & 63];
         }
     }
     if (count > 0) {
-        text += base64_digits[bits << (6 - count) & 63];
+        *next = base64_digits[bits << (6 - count) & 63];
     }
     return text;
 }
 
+/// Returns no bytes if the text ends in a way that to_base64() never writes.
 [[nodiscard]] std::vector<std::byte> from_base64(std::string_view text) {
-    std::vector<std::byte> bytes;
+    std::vector<std::byte> bytes(3 * text.size() / 4);
+    std::byte* next = bytes.data();
     std::uint32_t bits = 0;
     unsigned count = 0;
     for (std::size_t at = 0; at < text.size(); ++at) {
-        const std::size_t digit = base64_digits.find(text[at]);
-        if (digit == std::string_view::npos) {
+        const std::uint8_t digit = base64_values[static_cast<unsigned char>(text[at])];
+        if (digit == 64) {
             refuse_token(fmt::format(
                 "expected only letters, digits, - and _, found another character at offset {}", at));
         }
-        bits = bits << 6 | static_cast<std::uint32_t>(digit);
+        bits = bits << 6 | digit;
         count += 6;
         if (count >= 8) {
             count -= 8;
-            bytes.push_back(static_cast<std::byte>(bits >> count & 255));
+            *next++ = static_cast<std::byte>(bits >> count & 255);
         }
+    }
+    if (count == 6 || (bits & ((1U << count) - 1)) != 0) {
+        bytes.clear();
     }
     return bytes;
 }
@@ -97,9 +114,8 @@ causal_token causal_token::parse(std::string_view text) {
     }
     const std::vector<std::byte> bytes = from_base64(text);
     const auto content = std::span(bytes).first(bytes.size() - std::min(bytes.size(), token_checksum_bytes));
-    if (content.empty() || to_base64(bytes) != text ||
-        crdt::byte_reader(std::span(bytes).last(token_checksum_bytes)).read_fixed32() !=
-            codec::crc32c(content)) {
+    if (content.empty() || crdt::byte_reader(std::span(bytes).last(token_checksum_bytes)).read_fixed32() !=
+                               codec::crc32c(content)) {
         refuse_token("expected the whole, unchanged text of a token, found a wrong checksum");
     }
     try {

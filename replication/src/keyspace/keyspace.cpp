@@ -64,19 +64,18 @@ result<acknowledgements> result_in(const codec::keyspace_reply& reply, node_id s
     return request.keyspace + request.shard;
 }
 
-/// Makes the token also name what a request has written or read.
-void extend_token(causal_token& token, const codec::keyspace_request& request,
+/// Makes a part of the token also name what a request has written or read. The request had the part `sent`.
+void extend_token(causal_token& token, std::uint64_t part, const causal_token& sent,
                   const codec::keyspace_reply& reply) {
     if (reply.token.empty()) {
         return;
     }
     causal_token issued = causal_token::parse(reply.token);
     // The replica had reached the part that was sent, but a concurrent request may have changed it since.
-    if (const causal_token present = token.part(token_part_of(request));
-        present.to_string() != request.token) {
+    if (const causal_token present = token.part(part); present != sent) {
         issued.merge(present);
     }
-    token.set_part(token_part_of(request), issued);
+    token.set_part(part, issued);
 }
 
 /// Completes a request, and has it carried out.
@@ -94,12 +93,21 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
                         : request.shard;
     request.copies = copies_for(wanted, space.options());
     request.is_durable = wanted.is_durable();
+    // The encoder would refuse this, but a request that this node serves is not encoded.
+    if (const std::size_t limit = space.shared().node.shard.delta.frames.key_bytes_max;
+        request.key.size() > limit) {
+        co_return result<>::rejected(
+            errc::invalid_request,
+            fmt::format("expected a key of at most {} bytes, found {}", limit, request.key.size()));
+    }
     if (extras.lifetime) {
         request.lifetime_us = static_cast<std::uint64_t>(
             std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::keyspace_request::lifetime_us_max));
     }
+    causal_token sent;
     if (extras.token != nullptr) {
-        request.token = extras.token->part(token_part_of(request)).to_string();
+        sent = extras.token->part(token_part_of(request));
+        request.token = sent.to_string();
         // Tokens come from clients, and a replica closes the link over one that it cannot read.
         if (request.token.size() > causal_token::text_bytes_max) {
             co_return result<>::rejected(errc::invalid_token,
@@ -110,7 +118,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key) {
-        extend_token(*extras.token, request, reply);
+        extend_token(*extras.token, token_part_of(request), sent, reply);
     }
     keyspace_counters& counted = space.counters();
     if (!request.is_read()) {
@@ -372,6 +380,32 @@ const object_store* keyspace::find_store(std::uint32_t shard) const {
 replication::detail::shard* raw_keyspace::serving_copy(std::uint32_t shard) {
     const detail::shard_replica& replica = space_.shard(shard);
     return replica.serves() ? &replica.copy()->data() : nullptr;
+}
+
+shard_companion* raw_keyspace::visit(std::uint32_t shard, operation_kind kind, const causal_token& seen,
+                                     std::uint64_t& incarnation) {
+    const detail::shard_replica& replica = space_.shard(shard);
+    if (!shared_.is_running || !replica.serves() || replica.has_disk_trouble()) {
+        return nullptr;
+    }
+    detail::shard& data = replica.copy()->data();
+    const bool is_write = kind != operation_kind::query;
+    if ((is_write && (data.is_throttled() || data.is_disk_behind())) ||
+        (kind == operation_kind::update && data.objects().is_memory_full())) {
+        return nullptr;
+    }
+    // A copy loses nothing within one incarnation, so only the first call needs to look at the token.
+    if (incarnation != data.self().incarnation &&
+        (incarnation != 0 || !data.tokens().has_reached(seen.part(token_part(shard))))) {
+        return nullptr;
+    }
+    incarnation = data.self().incarnation;
+    ++(is_write ? space_.counters().writes_applied : space_.counters().reads_answered);
+    return replica.copy()->companion();
+}
+
+void raw_keyspace::end_visit(std::uint32_t shard, causal_token& seen, std::uint64_t incarnation) {
+    seen.set_part(token_part(shard), space_.shard(shard).token_since(incarnation));
 }
 
 bool raw_keyspace::passes_writes_on(std::uint32_t shard) const {

@@ -2,7 +2,6 @@
 
 #include <phoenix/config.hpp>
 
-#include "keyspace/key_routing.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "keyspace/request_actions.hpp"
 
@@ -238,19 +237,22 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link,
 void keyspace_machine::accept(net::monotonic_time now, const rpc_call& call,
                               codec::keyspace_request request) {
     const std::uint32_t shard = request.shard;
-    // An operation without a key may name any shard: see request_options::shard.
-    const std::string_view key =
-        request.action != codec::keyspace_action::watch ? request.key : std::string_view();
-    const bool is_prefix = key.empty() || request.action == codec::keyspace_action::list;
-    if (const shard_range range = shards_of(options(), key, is_prefix);
-        shard < range.first || shard >= range.end) {
-        return send_reply(
-            shared(), call.id,
-            {.status = codec::reply_status::refused,
-             .error = "the key is in another shard: expected equal keyspace_options on all members"});
+    if (auto refusal = check_routing(options(), request)) {
+        return send_reply(shared(), call.id, *std::move(refusal));
     }
     schedule(shard, at_once);
     slots_[shard].requests.accept(now, call, std::move(request));
+}
+
+net::task<codec::keyspace_reply> keyspace_machine::call(const codec::keyspace_request& request,
+                                                        net::monotonic_time deadline) {
+    return slots_.at(request.shard).requests.call(request, deadline);
+}
+
+void keyspace_machine::abandon_own_requests() noexcept {
+    for (slot& each : slots_) {
+        each.requests.abandon_own();
+    }
 }
 
 void keyspace_machine::attach_disk() {

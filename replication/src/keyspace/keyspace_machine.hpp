@@ -42,6 +42,12 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
+    /// See request_server::call(). `request` must outlive the task.
+    [[nodiscard]] net::task<codec::keyspace_reply> call(const codec::keyspace_request& request,
+                                                        net::monotonic_time deadline);
+    /// Must be called when no further tick will come.
+    void abandon_own_requests() noexcept;
+
     /// Destroys the copies, since their node is about to be destroyed.
     void detach() noexcept;
     /// Calls shard_log::add_keyspace(). Does nothing without a node, or if the node has no directory.
@@ -81,8 +87,7 @@ public:
 
 private:
     struct slot {
-        slot(keyspace_state& space, std::uint32_t number)
-            : shard(space, number), requests(space.shared, shard) {}
+        slot(keyspace_state& space, std::uint32_t number) : shard(space, number), requests(space, shard) {}
 
         shard_replica shard;
         request_server requests;

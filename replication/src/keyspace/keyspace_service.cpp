@@ -105,7 +105,14 @@ struct keyspace_service::parts {
 
     [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
         all->tasks = &children;
-        const scope_exit at_end([all] { all->tasks = nullptr; });
+        all->shared.is_running = true;
+        const scope_exit at_end([all] {
+            all->tasks = nullptr;
+            all->shared.is_running = false;
+            for (auto& each : all->spaces) {
+                each.second.machine.abandon_own_requests();
+            }
+        });
         for (auto& each : all->spaces) {
             children.spawn(each.second.watches.run());
         }

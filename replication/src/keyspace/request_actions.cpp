@@ -2,6 +2,8 @@
 
 #include <phoenix/net/error.hpp>
 
+#include "keyspace/key_routing.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -70,6 +72,21 @@ const object_type& requested_type(const service_state& shared, std::uint64_t id)
                         shared.self.node));
     }
     return *type;
+}
+
+std::optional<codec::keyspace_reply> check_routing(const keyspace_options& space,
+                                                   const codec::keyspace_request& request) {
+    // An operation without a key may name any shard: see request_options::shard.
+    const std::string_view key =
+        request.action != codec::keyspace_action::watch ? request.key : std::string_view();
+    const bool is_prefix = key.empty() || request.action == codec::keyspace_action::list;
+    if (const shard_range range = shards_of(space, key, is_prefix);
+        request.shard >= range.first && request.shard < range.end) {
+        return std::nullopt;
+    }
+    return codec::keyspace_reply{
+        .status = codec::reply_status::refused,
+        .error = "the key is in another shard: expected equal keyspace_options on all members"};
 }
 
 operation_effect carry_out(const service_state& shared, object_store& objects, change_feed& changes,

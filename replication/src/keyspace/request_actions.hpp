@@ -4,6 +4,7 @@
 #include "keyspace/service_state.hpp"
 
 #include <exception>
+#include <optional>
 #include <string>
 #include <system_error>
 
@@ -14,6 +15,10 @@ inline constexpr std::uint64_t barrier_operation = 1;
 
 /// Returns the type with this id. Throws errc::unknown_type.
 [[nodiscard]] const object_type& requested_type(const service_state& shared, std::uint64_t id);
+
+/// Returns a refusal unless the request's key belongs to its shard.
+[[nodiscard]] std::optional<codec::keyspace_reply> check_routing(const keyspace_options& space,
+                                                                 const codec::keyspace_request& request);
 
 /// Carries out a write or a read of one key. Passes on the exceptions of the store and of the operation.
 [[nodiscard]] operation_effect carry_out(const service_state& shared, object_store& objects,

@@ -26,6 +26,7 @@ namespace {
 
 constexpr net::nanoseconds retry_pause_min = std::chrono::milliseconds(1);
 constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
+constexpr std::size_t own_calls_per_turn = 256;
 
 [[nodiscard]] codec::keyspace_reply own_reply(reply_status status, std::string error) {
     return {.status = status, .error = std::move(error)};
@@ -86,6 +87,9 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
                                                       shared_trace trace) {
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
+    if (!own_calls_) {
+        own_calls_.emplace(owner, own_calls_per_turn);
+    }
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
     const std::uint32_t shard = request.shard;
     request.keyspace = space.id();
@@ -104,7 +108,14 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
                 span = *link != own_link ? std::make_unique<forwarding_span>(shared_, trace, *link) : nullptr;
             }
             codec::keyspace_reply reply;
-            if (request.argument.size() > large_bodies::piece_bytes(shared_.calls->limits_for(*link))) {
+            if (*link == own_link) {
+                reply = co_await space.call(request, until);
+                // A caller that is never suspended would keep the loop from everything else.
+                if (own_calls_->spend(1)) {
+                    co_await net::next_turn();
+                }
+            } else if (request.argument.size() >
+                       large_bodies::piece_bytes(shared_.calls->limits_for(*link))) {
                 reply = co_await upload(*link, request, deadline);
             } else {
                 reply = co_await attempt(*link, request, until);
@@ -152,11 +163,16 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
 
 std::optional<link_id> request_client::choose(const keyspace_machine& space, std::uint32_t shard,
                                               std::size_t attempts, node_id preferred) const {
+    const shard_replica& own = space.shard(shard);
+    const bool serves_here = shared_.is_running && own.serves();
+    if (serves_here && attempts == 0 && preferred == 0 && !own.has_disk_trouble()) {
+        return own_link;
+    }
     // All nodes prefer the same replica, so that successive writes of a key usually see each other. Reads avoid a
     // replica with disk trouble, too, since they would miss the latest writes there. So they would at one that is cut off.
     std::vector<std::tuple<bool, bool, bool, std::uint64_t, link_id>> ranked;
-    for (const link_id link : space.shard(shard).servers()) {
-        const shard_peer& peer = space.shard(shard).peers().at(link);
+    for (const link_id link : own.servers()) {
+        const shard_peer& peer = own.peers().at(link);
         const bool is_healthy = !peer.theirs.has_disk_trouble && !peer.theirs.is_cut_off;
         if (peer.node == preferred && attempts == 0 && peer.theirs.serves && is_healthy &&
             !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
@@ -169,8 +185,8 @@ std::optional<link_id> request_client::choose(const keyspace_machine& space, std
                                 score_of(space.id(), shard, peer.node), link);
         }
     }
-    if (space.shard(shard).serves()) {
-        ranked.emplace_back(true, !space.shard(shard).has_disk_trouble(), true, ~std::uint64_t{0}, own_link);
+    if (serves_here) {
+        ranked.emplace_back(true, !own.has_disk_trouble(), true, ~std::uint64_t{0}, own_link);
     }
     if (ranked.empty()) {
         return std::nullopt;
@@ -225,7 +241,7 @@ net::task<codec::keyspace_reply> request_client::download(link_id link,
 
 net::task<codec::keyspace_reply> request_client::attempt(link_id link, const codec::keyspace_request& request,
                                                          net::monotonic_time deadline) {
-    if (link != own_link && !shared_.links.contains(link)) {
+    if (!shared_.links.contains(link)) {
         co_return own_reply(reply_status::elsewhere, "the link to the replica has closed");
     }
     const wire_method method = shared_.method();

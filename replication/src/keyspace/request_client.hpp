@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/turn_budget.hpp>
 
 #include "keyspace/keyspace_machine.hpp"
 
@@ -41,12 +42,14 @@ private:
                                                             const codec::keyspace_request& request,
                                                             codec::keyspace_reply reply,
                                                             net::monotonic_time deadline);
-    /// Sends the request once, and waits for the reply until `deadline`.
+    /// Sends the request once to another node, and waits for the reply until `deadline`.
     [[nodiscard]] net::task<codec::keyspace_reply>
     attempt(link_id link, const codec::keyspace_request& request, net::monotonic_time deadline);
 
     service_state& shared_;
     std::uint64_t last_number_ = 0;
+    /// Counts the requests that this node has served itself. Empty before the first request.
+    std::optional<net::turn_budget> own_calls_;
 };
 
 } // namespace phoenix::replication::detail

@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "keyspace/request_actions.hpp"
 
@@ -48,13 +49,71 @@ void request_server::accept(net::monotonic_time now, const rpc_call& call, codec
         return shard_.serves() ? shard_.copy()->watches().accept(now, call, request)
                                : send_reply(shared_, call.id, moving_reply());
     }
+    const auto added = enqueue(now, call.id, std::move(request), call.timeout);
+    shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
+}
+
+net::task<codec::keyspace_reply> request_server::call(const codec::keyspace_request& request,
+                                                      net::monotonic_time deadline) {
+    if (auto refusal = check_routing(space_.options, request)) {
+        co_return *std::move(refusal);
+    }
+    net::loop& here = *shared_.node.loop;
+    own_caller caller;
+    const auto added = enqueue(here.now(), &caller, request, deadline - here.now());
+    const scope_exit leave([&] {
+        if (caller.is_queued) {
+            requests_.erase(added);
+        }
+    });
+    if (auto reply = try_at_once(here.now(), *added)) {
+        co_return *std::move(reply);
+    }
+    space_.wake(request.shard);
+    net::event_timer timer(here, caller.has_ended);
+    timer.set(deadline);
+    co_await caller.has_ended.wait();
+    if (caller.reply) {
+        co_return *std::move(caller.reply);
+    }
+    co_return failure_reply(reply_status::failed, {},
+                            caller.is_queued ? "this node has not finished the request in time"
+                                             : "this node has stopped before it finished the request");
+}
+
+void request_server::abandon_own() noexcept {
+    requests_.remove_if([](const open_request& each) {
+        own_caller* const* const own = std::get_if<own_caller*>(&each.caller);
+        if (own != nullptr) {
+            (*own)->end();
+        }
+        return own != nullptr;
+    });
+}
+
+std::list<request_server::open_request>::iterator
+request_server::enqueue(net::monotonic_time now, std::variant<call_id, own_caller*> caller,
+                        codec::keyspace_request request, net::nanoseconds timeout) {
     // The rest of the caller's time is for the round trip.
-    const net::monotonic_time deadline = net::later(now, call.timeout - call.timeout / 8);
+    const net::monotonic_time deadline = net::later(now, timeout - timeout / 8);
     const net::monotonic_time begins_by = std::min(deadline, net::later(now, read_retry_interval));
     causal_token awaited = request.token.empty() ? causal_token() : causal_token::parse(request.token);
-    const auto added = requests_.insert(
-        requests_.end(), {call.id, std::move(request), deadline, std::move(awaited), begins_by});
-    shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
+    return requests_.insert(requests_.end(),
+                            {caller, std::move(request), deadline, std::move(awaited), begins_by});
+}
+
+std::optional<codec::keyspace_reply> request_server::try_at_once(net::monotonic_time now,
+                                                                 open_request& open) {
+    if (auto failure = begin(now, open)) {
+        return failure;
+    }
+    // Tokens, levels and disks need a closed batch. The tick closes one for all writes of this turn.
+    const bool needs_batch = !open.request.is_read() && (!open.request.token.empty() || open.awaits_disk);
+    if (!open.has_begun || open.request.copies > 0 || needs_batch || open.scan) {
+        return std::nullopt;
+    }
+    std::size_t budget = 0;
+    return finish(now, open, budget);
 }
 
 net::monotonic_time request_server::serve(net::monotonic_time now) {
@@ -232,13 +291,19 @@ void request_server::issue_token(open_request& open) {
 }
 
 void request_server::send(net::monotonic_time now, const open_request& open, codec::keyspace_reply reply) {
-    if (const link_id link = open.call.link; link != own_link && !reply.state.empty()) {
-        shared_.bodies.split(now, {link, open.request.transfer}, shared_.calls->limits_for(link), reply);
+    if (own_caller* const* const own = std::get_if<own_caller*>(&open.caller)) {
+        (*own)->reply = std::move(reply);
+        return (*own)->end();
+    }
+    const call_id call = std::get<call_id>(open.caller);
+    if (!reply.state.empty()) {
+        shared_.bodies.split(now, {call.link, open.request.transfer}, shared_.calls->limits_for(call.link),
+                             reply);
         if (reply.status != reply_status::done && !open.request.is_read()) {
             reply.status = reply_status::failed;
         }
     }
-    send_reply(shared_, open.call, std::move(reply));
+    send_reply(shared_, call, std::move(reply));
 }
 
 } // namespace phoenix::replication::detail

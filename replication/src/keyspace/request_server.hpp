@@ -2,20 +2,30 @@
 // shard_quorum.hpp decides which nodes count towards a level. Not thread-safe.
 #pragma once
 
+#include <phoenix/net/event.hpp>
+
 #include "keyspace/key_scan.hpp"
 #include "keyspace/shard_replica.hpp"
 
 #include <list>
 #include <optional>
+#include <variant>
 
 namespace phoenix::replication::detail {
 
 class request_server {
 public:
-    request_server(service_state& shared, shard_replica& shard) noexcept : shared_(shared), shard_(shard) {}
+    request_server(keyspace_state& space, shard_replica& shard) noexcept : space_(space), shard_(shard) {}
 
-    /// Queues a request for the next serve(). It is dropped if its call is cancelled.
+    /// Queues another node's request for the next serve(). It is dropped if its call is cancelled.
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
+
+    /// Carries out a request of this node, and suspends only if the request has to wait. `request` must outlive the task.
+    [[nodiscard]] net::task<codec::keyspace_reply> call(const codec::keyspace_request& request,
+                                                        net::monotonic_time deadline);
+
+    /// Ends the waits of call().
+    void abandon_own() noexcept;
 
     /// Returns the latest time for the next call. The shard needs a tick afterwards.
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
@@ -23,8 +33,20 @@ public:
     [[nodiscard]] bool empty() const noexcept { return requests_.empty(); }
 
 private:
+    struct own_caller {
+        /// False once the request has left `requests_`.
+        bool is_queued = true;
+        std::optional<codec::keyspace_reply> reply = {};
+        net::event has_ended = {};
+
+        void end() noexcept {
+            is_queued = false;
+            has_ended.set();
+        }
+    };
+
     struct open_request {
-        call_id call;
+        std::variant<call_id, own_caller*> caller;
         codec::keyspace_request request;
         net::monotonic_time deadline;
         /// The request begins once the copy has reached this token. At `begins_by`, it is left to another replica.
@@ -47,6 +69,13 @@ private:
         std::optional<std::string> token = {};
     };
 
+    /// Adds a request whose caller waits for `timeout`.
+    std::list<open_request>::iterator enqueue(net::monotonic_time now,
+                                              std::variant<call_id, own_caller*> caller,
+                                              codec::keyspace_request request, net::nanoseconds timeout);
+    /// Begins a request of this node. Returns its reply, unless a tick would have to finish it.
+    [[nodiscard]] std::optional<codec::keyspace_reply> try_at_once(net::monotonic_time now,
+                                                                   open_request& open);
     /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the
     /// request has failed.
     [[nodiscard]] std::optional<codec::keyspace_reply> begin(net::monotonic_time now, open_request& open);
@@ -60,7 +89,8 @@ private:
     void issue_token(open_request& open);
     void send(net::monotonic_time now, const open_request& open, codec::keyspace_reply reply);
 
-    service_state& shared_;
+    keyspace_state& space_;
+    service_state& shared_ = space_.shared;
     shard_replica& shard_;
     /// In the order of arrival. The node keeps its copy of the shard while any request is in progress.
     std::list<open_request> requests_;

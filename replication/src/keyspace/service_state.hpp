@@ -44,6 +44,8 @@ struct service_state {
     /// Null until the service is added to a node.
     std::shared_ptr<rpc_service> calls;
     std::function<void()> request_tick;
+    /// True while the node runs, and so ticks the service.
+    bool is_running = false;
     std::map<link_id, link_peer> links;
     /// Belongs to the node. The node exists as long as `links` is not empty.
     const failure_detector* detector = nullptr;

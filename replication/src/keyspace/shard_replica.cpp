@@ -503,10 +503,13 @@ void shard_replica::drop_copy(net::monotonic_time now) {
                                                       !quorum_->is_counted(space_.shared.self.node))),
                    "a dropped copy is empty, or has refused writes since it was retired", number_,
                    life_.index());
-    if (persistence* const disk = copy_->data().disk()) {
-        if (disk->is_writing_snapshot()) {
-            return; // the end of the snapshot causes a tick
-        }
+    persistence* const disk = copy_->data().disk();
+    if (disk != nullptr && disk->is_writing_snapshot()) {
+        return; // the end of the snapshot causes a tick
+    }
+    dropped_.merge(copy_->data().token());
+    dropped_incarnation_ = incarnation_;
+    if (disk != nullptr) {
         // The node stays a holder until then, since a crash would bring the copy back.
         disk->drop([this] {
             PHOENIX_ASSERT(is<erasing>(), "no new copy begins before the old one is gone", number_,
@@ -761,6 +764,11 @@ shard_role shard_replica::role() const noexcept {
                                                                               : shard_role::loading;
     }
     return copy_ != nullptr || is<erasing>() ? shard_role::leaving : shard_role::none;
+}
+
+causal_token shard_replica::token_since(std::uint64_t incarnation) const {
+    // The tokens of a copy also name what it had before a reload.
+    return copy_ != nullptr && incarnation > dropped_incarnation_ ? copy_->data().token() : dropped_;
 }
 
 bool shard_replica::has_disk_trouble() const noexcept {

@@ -90,6 +90,9 @@ public:
     /// True if this node accepts requests.
     [[nodiscard]] bool serves() const noexcept;
 
+    /// Returns a token for everything that a copy of this process has had while it served in that incarnation.
+    [[nodiscard]] causal_token token_since(std::uint64_t incarnation) const;
+
     /// See codec::announced_copy::has_disk_trouble.
     [[nodiscard]] bool has_disk_trouble() const noexcept;
 
@@ -256,6 +259,9 @@ private:
     bool has_lost_copy_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
+    /// All that the dropped copies of this process have had, and the last incarnation of any of them.
+    causal_token dropped_;
+    std::uint64_t dropped_incarnation_ = 0;
     identity_watch identity_{ack_options().repeat_interval};
     net::monotonic_time load_deadline_ = net::no_deadline;
 

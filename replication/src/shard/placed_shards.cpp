@@ -30,6 +30,7 @@ placed_shard::placed_shard(placed_shards& owner, std::uint64_t incarnation, cons
            {list.self(), incarnation}, options),
       owner_(owner), name_(options.name) {
     exchange.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &data.guard()));
+    data.set_pacer(owner.pacer_);
     data.census().report_to(owner.node_.ordinary.census());
     data.absences().follow(owner.node_.ordinary.absences());
     data.publish_capabilities();

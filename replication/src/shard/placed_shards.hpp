@@ -127,6 +127,7 @@ private:
 
     const context node_;
     const shard_options options_;
+    batch_pacer pacer_;
     holder_record holders_{node_.members, node_.loop, node_.work};
     std::map<shard_id, placed_shard*> hosted_;
     std::map<shard_id, std::unique_ptr<placed_shard>> unclaimed_;

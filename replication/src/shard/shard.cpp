@@ -146,8 +146,7 @@ void shard::before_tick() {
 }
 
 void shard::notify(bool has_sent) {
-    is_collecting_ = !disk_ && delta_.has_open_batch() &&
-                     delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
+    is_collecting_ = !disk_ && delta_.is_collecting(loop_.now());
     tracing_->notify();
     subscribers_.notify(has_sent);
 }

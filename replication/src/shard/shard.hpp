@@ -132,6 +132,9 @@ public:
 
     [[nodiscard]] bool take_yield_request() noexcept { return std::exchange(is_yield_requested_, false); }
 
+    /// See batch_builder::set_pacer().
+    void set_pacer(batch_pacer& shared) noexcept { delta_.set_pacer(shared); }
+
     /// Must be called when the member list has changed.
     void members_changed();
 

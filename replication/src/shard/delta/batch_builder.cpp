@@ -22,8 +22,23 @@ constexpr std::size_t frame_overhead = 256;
 constexpr std::int64_t unpaced_changes_per_interval = 8;
 /// The budget holds the growth of this many intervals, so that writes which come close together by chance do not wait.
 constexpr std::int64_t budget_intervals = 4;
+/// Bounds the debt of batches that were closed on demand, without waiting for the pacer.
+constexpr std::int64_t pause_intervals_max = 8;
 
 } // namespace
+
+void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval) noexcept {
+    interval = std::min<net::nanoseconds>(interval, std::chrono::hours(1));
+    const net::nanoseconds each = interval / unpaced_changes_per_interval;
+    // One burst takes at most half of the budget: it has needed only one batch, and says little about the load.
+    const auto counted =
+        std::min(static_cast<std::int64_t>(changes), unpaced_changes_per_interval * budget_intervals / 2);
+    const net::monotonic_time from = std::max(until_, now - budget_intervals * interval);
+    // The pause ends after one interval, unless many shards close batches. Each of these still counts as one change,
+    // so load never causes more batches than the budget has changes.
+    const net::monotonic_time end = std::max(now + interval, from + each);
+    until_ = std::min({from + counted * each, end, now + pause_intervals_max * interval});
+}
 
 batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled()) {}
 
@@ -34,6 +49,7 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
     }
     if (open_since_ == net::no_deadline) {
         open_since_ = now;
+        paced_until_ = pacer_->until();
     }
     net::monotonic_time due = net::later(open_since_, context_.options.batch_interval_max);
     if (earlier == in_flight::little) {
@@ -48,19 +64,10 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
     return due;
 }
 
-void batch_builder::spend_budget(net::monotonic_time now, std::size_t changes) noexcept {
-    const auto interval =
-        std::min<net::nanoseconds>(context_.options.batch_interval_min, std::chrono::hours(1));
-    // One burst takes at most half of the budget: it has needed only one batch, and says little about the load.
-    const auto counted =
-        std::min(static_cast<std::int64_t>(changes), unpaced_changes_per_interval * budget_intervals / 2);
-    paced_until_ = std::max(paced_until_, now - budget_intervals * interval) +
-                   counted * interval / unpaced_changes_per_interval;
-    paced_until_ = std::min(paced_until_, now + interval);
-}
-
 std::uint64_t batch_builder::close(net::monotonic_time now) {
-    spend_budget(now, context_.objects.pending_changes());
+    if (is_open()) {
+        pacer_->spend(now, context_.objects.pending_changes(), context_.options.batch_interval_min);
+    }
     closing run;
     run.all = context_.objects.sorted_pending();
     run.must_be_atomic = context_.objects.is_kept_together();

@@ -6,9 +6,8 @@
 //
 // The changes of each object are joined into one delta until the batch is closed, usually at the end of the event
 // loop's turn. Under sustained load, batches are paced, since a batch costs far more than a change. A token bucket tells
-// load from chance: only when the changes have used up its budget do they wait, for at most
-// delta_options::batch_interval_min. They wait longer if a peer has a backlog, and not at all if no earlier batch of
-// this node is in flight.
+// load from chance: only when the changes have used up its budget do they wait (batch_pacer). They wait longer if a
+// peer has a backlog, and not at all if no earlier batch of this node is in flight.
 //
 // Changes that are kept together (object_store::keep_together) fill one or more batches, which form an atomic
 // batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
@@ -40,11 +39,31 @@ enum class in_flight : std::uint8_t {
     backlog,
 };
 
+/// The token bucket. The placed shards of a node share one, or each of them would see only a small part of the load.
+class batch_pacer {
+public:
+    /// A batch that opens now may be closed at this time.
+    [[nodiscard]] net::monotonic_time until() const noexcept { return until_; }
+
+    /// Accounts for a batch. `interval` is delta_options::batch_interval_min.
+    void spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval) noexcept;
+
+private:
+    /// The budget is used up until this time, and has been growing since then.
+    net::monotonic_time until_ = net::monotonic_time::min();
+};
+
 class batch_builder {
 public:
     explicit batch_builder(delta_context& context);
 
     [[nodiscard]] bool is_open() const noexcept { return context_.objects.pending() > 0; }
+
+    /// Replaces the builder's own pacer. `shared` must outlive the builder.
+    void set_pacer(batch_pacer& shared) noexcept { pacer_ = &shared; }
+
+    /// The time until which the open batch waits for the pacer. Valid after close_if_due().
+    [[nodiscard]] net::monotonic_time paced_until() const noexcept { return paced_until_; }
 
     /// Closes the open batch if it is due. Returns the time at which the batch must be closed at the latest, or
     /// net::no_deadline if none is open.
@@ -83,7 +102,6 @@ private:
         std::size_t atomic_bytes = 0;
     };
 
-    void spend_budget(net::monotonic_time now, std::size_t changes) noexcept;
     void add(net::monotonic_time now, closing& run, std::size_t index);
     /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
@@ -117,8 +135,10 @@ private:
     std::vector<std::weak_ptr<large_batch>> unchecked_;
     /// The time at which the first of the pending changes was seen.
     net::monotonic_time open_since_ = net::no_deadline;
-    /// The token bucket. Its budget is used up until this time, and has been growing since then.
-    net::monotonic_time paced_until_ = net::monotonic_time::min();
+    batch_pacer own_pacer_;
+    batch_pacer* pacer_ = &own_pacer_;
+    /// The pacer's time at `open_since_`. Later batches of other shards must not keep this one waiting.
+    net::monotonic_time paced_until_ = {};
     std::uint64_t last_number_ = 0;
 };
 

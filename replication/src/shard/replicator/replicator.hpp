@@ -108,6 +108,9 @@ public:
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
 
+    /// See batch_builder::set_pacer().
+    void set_pacer(batch_pacer& shared) noexcept { own_.set_pacer(shared); }
+
     /// The number of the last batch that this incarnation has made; 0 if none. Faster than a lookup in joined().
     [[nodiscard]] std::uint64_t last_own_batch() const noexcept { return own_.last_number(); }
 
@@ -200,6 +203,12 @@ public:
 
     /// True if there are local changes that are in no batch yet.
     [[nodiscard]] bool has_open_batch() const noexcept { return own_.is_open(); }
+
+    /// True if a batch is open, and the next tick comes soon enough to close it without a backlog. Call it after a tick.
+    [[nodiscard]] bool is_collecting(net::monotonic_time now) const noexcept {
+        return own_.is_open() &&
+               next_tick() <= std::max(own_.paced_until(), net::later(now, options_.batch_interval_min));
+    }
 
     [[nodiscard]] const incoming_transfer& incoming() const noexcept { return incoming_; }
 

@@ -82,6 +82,7 @@ struct operation_reply {
 
 using operation_body = std::function<operation_effect(const operation_call&)>;
 
+/// Ordered from the strongest effect to the weakest.
 enum class operation_kind : std::uint8_t {
     update,
     shrink, ///< a write that only removes data
@@ -135,6 +136,19 @@ public:
 
     /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
     [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
+
+    /// Returns the companion of this node's copy, if the caller may carry out an operation there at once, in place of a
+    /// call_raw() at the level `local` with the token `seen`. Otherwise returns null. The operation must not need
+    /// operation_effect::awaits_disk. The result is valid until the caller is suspended.
+    ///
+    /// A token for each write would close a batch for each write. So `seen` stays behind until end_visit(), which
+    /// must precede any other use of its part for this shard. `incarnation` identifies the copy meanwhile: pass 0 at
+    /// first, and then the value that this function has set.
+    [[nodiscard]] shard_companion* visit(std::uint32_t shard, operation_kind kind, const causal_token& seen,
+                                         std::uint64_t& incarnation);
+
+    /// Makes `seen` name all that the visit has read or written, even if the copy has been reloaded or freed since.
+    void end_visit(std::uint32_t shard, causal_token& seen, std::uint64_t incarnation);
 
     /// True if the disk of this node has trouble, so that other replicas carry out the writes to a shard.
     [[nodiscard]] bool passes_writes_on(std::uint32_t shard) const;

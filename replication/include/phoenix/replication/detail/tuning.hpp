@@ -112,7 +112,8 @@ struct delta_tuning {
 
     /// The time for which a batch collects changes under sustained load, which is more than eight changes in this time.
     /// node::mark() does not wait. Zero gives the lowest latency, but costs more processor time above 32,000 changes
-    /// per second.
+    /// per second. If the load is spread over many shards of keyspaces, their batches collect for up to eight times as
+    /// long.
     net::nanoseconds batch_interval_min = std::chrono::microseconds(250);
 
     /// Maximum time that a batch stays open to collect changes. Reached when a peer has a backlog of earlier batches.
