@@ -16,7 +16,7 @@ import replies
 from judge import expect, say
 from members import expect_error, until
 from peers.processes import HOST, Cluster, free_ports
-from peers.resp import ReplyError
+from peers.resp import ReplyError, encode
 from prefixes import expect_equal, run_block, scan, until_refusing
 from raft_group import ask
 
@@ -92,6 +92,27 @@ def replies_equal_those_for_ordinary_keys(peers, single, random, sessions, has_s
         for client in ours, theirs:
             for words in ["DISCARD"], ["FLUSHALL"], ["WAIT", str(FACTOR - 1 if client is ours else 0), "20000"]:
                 client.ask(words)
+
+
+def pipelines_equal_those_for_ordinary_keys(peers, single, random):
+    """Some of the keys are at the client's peer, so requests run at once while earlier ones are still under way."""
+    for peer in peers:
+        keys = [f"p:line{peer.number}:{number}" for number in range(24)] + [f"line{peer.number}"]
+        commands = []
+        for number in range(600):
+            key = random.choice(keys)
+            usual = [("APPEND", key, number), ("GET", key), ("GETDEL", key), ("SET", key, number), ("SADD", key), ("HLEN", key)]
+            rare = [[("PING",)], [("MGET", *keys)], [("MULTI",), ("INCR", key), ("EXEC",)], [("APPEND", key, "x" * 40_000)]]
+            commands += random.choice(rare) if random.random() < 0.05 else [random.choice(usual)]
+        found, expected = (send_at_once(each, [*commands, ("DEL", *keys)]) for each in (peer, single))
+        for command, ours, theirs in zip(commands, found, expected):
+            expect(ours == theirs, f"expected {str(theirs)[:200]} for {str(command)[:200]}, found {str(ours)[:200]}")
+
+
+def send_at_once(peer, commands):
+    with peer.client() as client:
+        client.socket.sendall(b"".join(map(encode, commands)))
+        return [str(client.element()) for _ in commands]
 
 
 def keys_of_one_request_need_one_tag(peer, has_scripts):
@@ -340,6 +361,7 @@ def one_round(cluster, random, sessions):
     expect_equal(ask(fifth, "KEYS", "p:*"), [])
     # These come late, since a deleted counter with a total near 2^63 stays stored, whatever its kind of key.
     replies_equal_those_for_ordinary_keys(everyone, single.ready(), random, sessions, has_scripts)
+    pipelines_equal_those_for_ordinary_keys(everyone, single, random)
     say(f"{sessions} sessions of random requests agree")
     if sessions > SHORT_SESSIONS:
         for peer in everyone:

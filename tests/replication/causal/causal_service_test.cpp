@@ -320,7 +320,11 @@ BOOST_AUTO_TEST_CASE(one_node_truncates_the_log_and_those_that_keep_up_merge_no_
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_missed_truncated_operations_merge_the_state_and_keep_their_own) {
-    trio here(small_log);
+    // A node that gets the missed batches delivers their operations, whatever checkpoints follow them.
+    trio here([](node_options& settings) {
+        settings.tuning.causal = small_log;
+        settings.tuning.delta.buffer_batches_max = 1;
+    });
     here.partition({3});
     here.cat.say("alone");
     count_aloud(here.ann, 20);

@@ -119,6 +119,8 @@ BOOST_FIXTURE_TEST_CASE(a_queued_operation_is_checked_when_its_turn_comes, two_s
 
 BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_shops) {
     const speaker& talker = here.add_speaker(&bob);
+    // Otherwise, the restarted node would get the operations from old batches, and need no state.
+    bob.options.tuning.delta.buffer_bytes_kept = 0;
     here.restart(bob);
     here.settle();
     talker.say("no operation");

@@ -3,6 +3,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <deque>
+
 namespace phoenix::replication::testing {
 
 BOOST_AUTO_TEST_SUITE(batch_builder_test)
@@ -76,6 +78,33 @@ BOOST_AUTO_TEST_CASE(changes_kept_together_become_one_entry_of_the_batch_log) {
     BOOST_TEST_REQUIRE(group != nullptr);
     BOOST_TEST(group->last == 4U);
     BOOST_TEST(group->frames.size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(shards_that_share_a_pacer_wait_when_their_load_adds_up) {
+    batch_pacer shared;
+    std::deque<part_lab> shards(64);
+    std::deque<batch_builder> builders;
+    for (part_lab& each : shards) {
+        builders.emplace_back(each.context).set_pacer(shared);
+    }
+    // Returns the number of batches for a change every `gap`, over 50 ms. The shards take turns.
+    net::monotonic_time now = shards[0].now;
+    const auto count_batches = [&](net::nanoseconds gap) {
+        std::uint64_t batches = 0;
+        for (std::size_t next = 0; next * gap < 50ms; ++next, now += gap) {
+            shards[next % shards.size()].add("basket", std::to_string(next % 1000));
+            for (batch_builder& each : builders) {
+                const bool was_open = each.is_open();
+                const net::monotonic_time due = each.close_if_due(now, in_flight::little);
+                BOOST_TEST_REQUIRE((due == net::no_deadline || due <= now + 2ms));
+                batches += was_open && !each.is_open() ? 1 : 0;
+            }
+        }
+        return batches;
+    };
+    BOOST_TEST(count_batches(50us) == 1000U);
+    // 10,000 changes. No shard alone would exceed the budget of 32,000 a second.
+    BOOST_TEST(count_batches(5us) <= 1700U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

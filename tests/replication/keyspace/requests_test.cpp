@@ -19,6 +19,22 @@ namespace {
         .value.nodes.at(0);
 }
 
+/// Writes and reads `count` times, and returns the number of turns that have ended meanwhile.
+net::task<std::uint64_t> turns_for_requests(state_adapter* state, std::string key, int count) {
+    placed_adapter& user = dynamic_cast<placed_adapter&>(*state);
+    const net::loop& here = co_await net::this_loop();
+    const std::uint64_t before = here.statistics().turns;
+    const std::string word = "tea";
+    const request_options extras;
+    for (; count > 0; --count) {
+        const auto written =
+            co_await user.space.update(user.add_word, key, word, consistency_level::local, 1s, extras);
+        const auto read = co_await user.space.read<words>(key, consistency_level::local, 1s, extras);
+        BOOST_TEST_REQUIRE((written.is_ok() && read.value.contains(word)));
+    }
+    co_return here.statistics().turns - before;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_SUITE(placed_requests_test)
@@ -49,6 +65,64 @@ BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_
     lab.pause();
     BOOST_TEST(near.take() == "added {t}a +tea; changed {t}a +rum");
     BOOST_TEST(far.take() == "added {t}a +tea; changed {t}a +rum");
+}
+
+BOOST_AUTO_TEST_CASE(a_replica_serves_its_own_requests_at_once_but_lets_the_loop_turn) {
+    behaviour_lab lab(placed_kind(false, 2));
+    const node_id self = lab.replicas[0];
+    const std::uint64_t turns = lab.await(self, turns_for_requests(&lab.state(self), lab.key, 1));
+    BOOST_TEST(turns == 0U);
+    const std::uint64_t more = lab.await(self, turns_for_requests(&lab.state(self), lab.key, 1000));
+    BOOST_TEST((more >= 5 && more <= 20), more << " turns");
+    lab.pause();
+    BOOST_TEST(lab.read(lab.replicas[1], lab.key) == " tea");
+}
+
+BOOST_AUTO_TEST_CASE(the_token_of_a_visit_names_its_writes_also_after_the_copy_has_moved) {
+    behaviour_lab lab(placed_kind(false, 1));
+    const node_id former = lab.replicas[0];
+    placed_adapter& user = placed_at(lab, former);
+    raw_keyspace& raw = unstable::raw(user.space);
+    const std::uint32_t shard = user.space.shard_of(lab.key);
+    causal_token seen;
+    std::uint64_t incarnation = 0;
+    static_cast<void>(raw.visit(shard, operation_kind::update, seen, incarnation));
+    BOOST_TEST_REQUIRE(incarnation != 0U);
+    causal_token expected;
+    BOOST_TEST(lab.add(former, lab.key, "tea", consistency_level::local, &expected).is_ok());
+    raw.end_visit(shard, seen, incarnation);
+    BOOST_TEST((seen == expected));
+
+    while (user.space.status(shard).role != shard_role::none) {
+        BOOST_TEST_REQUIRE(lab.ids().size() < 12U);
+        lab.add_node();
+        lab.settle_state();
+        lab.world.run_for(3s);
+    }
+    seen = {};
+    raw.end_visit(shard, seen, incarnation);
+    causal_token both = seen;
+    both.merge(expected);
+    BOOST_TEST((both == seen));
+    BOOST_TEST(lab.read(former, lab.key, consistency_level::local, &seen) == " tea");
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_that_lacks_a_write_of_the_token_cannot_be_visited) {
+    behaviour_lab lab(placed_kind(false, 2));
+    keyspace& behind = placed_at(lab, lab.replicas[1]).space;
+    lab.world.clog(lab.machine(lab.replicas[0]), lab.machine(lab.replicas[1]));
+    causal_token seen;
+    BOOST_TEST(lab.add(lab.replicas[0], lab.key, "tea", consistency_level::local, &seen).is_ok());
+    const auto can_visit = [&] {
+        std::uint64_t incarnation = 0;
+        static_cast<void>(
+            unstable::raw(behind).visit(behind.shard_of(lab.key), operation_kind::query, seen, incarnation));
+        return incarnation != 0;
+    };
+    BOOST_TEST(!can_visit());
+    lab.world.unclog(lab.machine(lab.replicas[0]), lab.machine(lab.replicas[1]));
+    lab.pause();
+    BOOST_TEST(can_visit());
 }
 
 BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica) {
