@@ -176,10 +176,49 @@ net::task<> placed_connection::send_gathered() {
 }
 
 net::task<> placed_connection::send_in_order(std::uint32_t shard) {
+    for (auto series = next_series(shard); !series.empty(); series = next_series(shard)) {
+        // The first request is always answered, but the replica may leave the others to the next round.
+        raft_request wanted = std::move(series.front()->wanted);
+        for (const owed_reply* const each : std::span(series).subspan(1)) {
+            wanted.commands.push_back(each->wanted.commands.front());
+        }
+        net::task<response> request = send(shard, std::move(wanted), series.back()->number);
+        response found = co_await std::move(request);
+        distribute(std::move(found), series);
+    }
+}
+
+std::vector<placed_connection::owed_reply*> placed_connection::next_series(std::uint32_t shard) {
+    // Commands of one kind share their fate: a full memory, for example, must not refuse a read.
+    const auto can_follow = [](const owed_reply& first, const owed_reply& next) {
+        return first.what->raft_handler != nullptr && next.what->raft_handler != nullptr &&
+               operation_kind_of(*first.what) == operation_kind_of(*next.what);
+    };
+    std::vector<owed_reply*> series;
     for (owed_reply& each : owed_) {
-        if (each.shard == shard) {
-            net::task<std::string> request = send(shard, std::move(each.wanted), each.number, each.what);
-            each.answer = co_await std::move(request);
+        if (each.shard != shard || each.answer) {
+            continue;
+        }
+        if (!series.empty() && !can_follow(*series.front(), each)) {
+            break;
+        }
+        series.push_back(&each);
+    }
+    return series;
+}
+
+void placed_connection::distribute(response found, std::span<owed_reply* const> series) {
+    if (!found.is_from_replica) {
+        // The errors of commands, in contrast, count in the statistics of the replica.
+        for (owed_reply* const each : series) {
+            run_.stats().count_reply(*each->what, each->answer.emplace(found.bytes));
+        }
+    } else if (series.size() == 1) {
+        series.front()->answer = std::move(found.bytes);
+    } else {
+        crdt::byte_reader in(std::as_bytes(std::span(found.bytes)));
+        for (auto next = series.begin(); next != series.end() && in.remaining() > 0; ++next) {
+            (*next)->answer = in.read_string();
         }
     }
 }
@@ -216,21 +255,21 @@ void placed_connection::end_visits() {
 
 net::task<placed_connection::shard_replies> placed_connection::run_all(shard_requests requests) {
     ++requests_;
-    std::vector<net::task<std::string>> calls;
+    std::vector<net::task<response>> calls;
     for (auto& each : requests) {
-        calls.push_back(send(each.first, std::move(each.second), requests_, nullptr));
+        calls.push_back(send(each.first, std::move(each.second), requests_));
     }
-    std::vector<std::string> answers = co_await net::when_all(std::move(calls));
+    std::vector<response> answers = co_await net::when_all(std::move(calls));
     shard_replies replies;
     for (const auto& each : requests) {
-        std::string& answer = answers[replies.size()];
+        std::string& answer = answers[replies.size()].bytes;
         replies.emplace(each.first, std::move(answer));
     }
     co_return replies;
 }
 
-net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request wanted, std::uint64_t number,
-                                               const command* what) {
+net::task<placed_connection::response> placed_connection::send(std::uint32_t shard, raft_request wanted,
+                                                               std::uint64_t number) {
     end_visit(shard);
     const replication::operation_kind kind = operation_kind_of(wanted);
     const replication::request_options extras{.token = &seen_, .shard = shard};
@@ -246,7 +285,7 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
     }
     const bool is_answered = done || done.outcome == replication::outcome::unconfirmed;
     if (const std::vector<std::byte>& answer = done.value.value; is_answered && !answer.empty()) {
-        co_return std::string(reinterpret_cast<const char*>(answer.data()), answer.size());
+        co_return response{std::string(reinterpret_cast<const char*>(answer.data()), answer.size()), true};
     }
     if (has_missed_token(done)) {
         // Otherwise, a write that was lost with its replica would block the shard for this connection for ever.
@@ -255,11 +294,7 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
     reply_writer reply;
     reply.error(is_answered ? "UNKNOWN the command may have been applied: a replica has sent an empty reply"
                             : describe_placed_failure(done));
-    // The errors of commands count in the statistics of the replica.
-    if (what != nullptr) {
-        run_.stats().count_reply(*what, reply.bytes());
-    }
-    co_return reply.bytes();
+    co_return response{reply.bytes()};
 }
 
 void placed_connection::check_read(const replication::result<>& status) {

@@ -97,6 +97,12 @@ private:
         bool has_written = false;
     };
 
+    struct response {
+        /// The result of placed_keys::operation(), or an encoded error if no replica has answered.
+        std::string bytes;
+        bool is_from_replica = false;
+    };
+
     struct owed_reply {
         std::uint32_t shard;
         const command* what;
@@ -115,16 +121,18 @@ private:
     /// Carries out the requests in `owed_` concurrently, but those of one shard in order.
     [[nodiscard]] net::task<> send_gathered();
     [[nodiscard]] net::task<> send_in_order(std::uint32_t shard);
+    /// Returns the first unanswered request of a shard, and the following ones that can travel with it.
+    [[nodiscard]] std::vector<owed_reply*> next_series(std::uint32_t shard);
+    /// Answers one or more of the first requests of a series.
+    void distribute(response found, std::span<owed_reply* const> series);
     /// Brings `seen_` and `written_` up to date for one shard, or for all.
     void end_visit(std::uint32_t shard);
     void end_visits();
     void note_write(std::uint32_t shard, std::uint64_t request);
     /// Throws command_error if a read of several shards has failed.
     void check_read(const replication::result<>& status);
-    /// Returns the encoded reply, which may be an error. If no replica answers, the error counts in the statistics of
-    /// `what`, unless that is null. `number` is the value of `requests_` for the request.
-    [[nodiscard]] net::task<std::string> send(std::uint32_t shard, raft_request wanted, std::uint64_t number,
-                                              const command* what);
+    /// `number` is the value of `requests_` for the request.
+    [[nodiscard]] net::task<response> send(std::uint32_t shard, raft_request wanted, std::uint64_t number);
     /// Asks the replicas of a shard, and sets `copies` to the number of those that have this connection's writes.
     [[nodiscard]] net::task<> count_copies(std::uint32_t shard, replication::consistency_level wanted,
                                            net::nanoseconds timeout, std::size_t& copies);

@@ -15,6 +15,9 @@ namespace resp {
 
 namespace {
 
+/// A series ends early once its replies have this size.
+constexpr std::size_t series_bytes_max = 64UL * 1024;
+
 /// The keys in one copy of a shard, and their clock.
 class shard_keys final : public replication::shard_companion, private expiry_clock {
 public:
@@ -70,14 +73,26 @@ keyspace& placed_keys::keys_of(replication::shard_companion& companion) {
 }
 
 replication::operation_effect placed_keys::carry_out(const replication::operation_call& input) const {
-    const raft_request wanted = raft_request::decode(input.argument);
+    raft_request wanted = raft_request::decode(input.argument);
     keyspace& keys = keys_of(*input.companion);
     // The peer of the client accepts no larger result.
     reply_writer reply(wanted.protocol, keys.write_bytes_max());
-    run_->run_on_shard(keys, wanted, reply);
-    const std::span<const std::byte> bytes = std::as_bytes(std::span(reply.bytes()));
+    crdt::byte_writer out;
+    if (wanted.is_block || wanted.commands.size() < 2) {
+        run_->run_on_shard(keys, wanted, reply);
+        out.write_raw(std::as_bytes(std::span(reply.bytes())));
+    } else {
+        std::vector<std::vector<std::string>> series = std::exchange(wanted.commands, {});
+        for (auto next = series.begin(); next != series.end() && out.size() < series_bytes_max; ++next) {
+            wanted.commands.clear();
+            wanted.commands.push_back(std::move(*next));
+            reply.clear();
+            run_->run_on_shard(keys, wanted, reply);
+            out.write_string(reply.bytes());
+        }
+    }
     // A write without effect may rely on an earlier one that is not on disk yet.
-    return {.value = {bytes.begin(), bytes.end()}, .awaits_disk = awaits_disk_};
+    return {.value = out.take(), .awaits_disk = awaits_disk_};
 }
 
 std::string placed_keys::describe() const {

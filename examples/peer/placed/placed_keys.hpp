@@ -34,6 +34,9 @@ public:
     [[nodiscard]] replication::keyspace& space() const noexcept { return space_; }
 
     /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
+    ///
+    /// Several commands without a block are a *series*. The replica runs one or more of the first, and returns their
+    /// replies as strings with lengths. The others are not run.
     [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
 
     /// True if each write is answered only once it is on the disk of a replica.

@@ -40,7 +40,7 @@ void keyspace_state::log(std::uint32_t shard, protocol_output::log_record record
 
 keyspace_machine::keyspace_machine(service_state& shared, const keyspace_options& options)
     : space_{shared, options, keyspace_id(options.name), [this](std::uint32_t shard) {
-                 schedule(shard, at_once);
+                 wake(shard);
                  space_.shared.request_tick();
              }} {
     for (std::uint32_t number = 0; number < options.shards; ++number) {
@@ -201,7 +201,7 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
         is_census_due_ = true;
     }
     for (const codec::announced_copy& each : message.copies) {
-        schedule(each.shard, at_once);
+        wake(each.shard);
         slots_[each.shard].shard.receive(now, link, each);
     }
     if (message.view == 0) {
@@ -230,18 +230,17 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link,
                                                           slots_.size(), envelope.address.shard));
     }
     const auto shard = static_cast<std::uint32_t>(envelope.address.shard);
-    schedule(shard, at_once);
+    wake(shard);
     slots_[shard].shard.receive(now, link, envelope);
 }
 
 void keyspace_machine::accept(net::monotonic_time now, const rpc_call& call,
                               codec::keyspace_request request) {
-    const std::uint32_t shard = request.shard;
     if (auto refusal = check_routing(options(), request)) {
         return send_reply(shared(), call.id, *std::move(refusal));
     }
-    schedule(shard, at_once);
-    slots_[shard].requests.accept(now, call, std::move(request));
+    request_server& server = slots_[request.shard].requests;
+    server.accept(now, call, std::move(request));
 }
 
 net::task<codec::keyspace_reply> keyspace_machine::call(const codec::keyspace_request& request,
@@ -268,6 +267,13 @@ void keyspace_machine::detach() noexcept {
 }
 
 // --- Ticks.
+
+void keyspace_machine::wake(std::uint32_t shard) {
+    if (!slots_[shard].is_woken) {
+        woken_.push_back(shard);
+        slots_[shard].is_woken = true;
+    }
+}
 
 void keyspace_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
     net::monotonic_time& scheduled = slots_[shard].due;
@@ -300,7 +306,7 @@ void keyspace_machine::take_census() {
     }
     for (std::uint32_t shard = 0; shard < slots_.size(); ++shard) {
         slots_[shard].shard.review();
-        schedule(shard, at_once);
+        wake(shard);
     }
     is_census_due_ = false;
 }
@@ -322,10 +328,10 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
             take_census();
         }
     }
-    std::vector<std::uint32_t> due;
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
-        due.push_back(each->second);
+        wake(each->second);
     }
+    const std::vector<std::uint32_t> due = std::exchange(woken_, {});
     bool has_move_ended = false;
     for (const std::uint32_t shard : due) {
         const std::size_t moves = space_.moves;
@@ -334,7 +340,7 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
     }
     for (std::uint32_t shard = 0; has_move_ended && shard < slots_.size(); ++shard) {
         if (slots_[shard].shard.needs_source()) {
-            schedule(shard, at_once);
+            wake(shard);
         }
     }
     if (has_changed || !outgoing_.empty() || space_.is_question_due || is_answer_due_) {
@@ -346,6 +352,7 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
 
 void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
     slot& due = slots_[shard];
+    due.is_woken = false;
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
         schedule(shard, std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_)));
@@ -354,7 +361,7 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
             ++space_.shared.throttled_shards;
         } else if (was_throttled && !due.is_throttled) {
             --space_.shared.throttled_shards;
-            schedule(shard, at_once); // for the replies that have waited
+            wake(shard); // for the replies that have waited
         }
     } catch (const std::exception& e) {
         schedule(shard, net::later(now, std::chrono::seconds(1)));
@@ -400,7 +407,7 @@ void keyspace_machine::send_announcements(protocol_output& out) {
 }
 
 net::monotonic_time keyspace_machine::next_tick() const noexcept {
-    if (is_census_due_) {
+    if (is_census_due_ || !woken_.empty()) {
         return at_once;
     }
     net::monotonic_time next = timers_.empty() ? net::no_deadline : timers_.begin()->first;

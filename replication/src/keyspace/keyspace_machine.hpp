@@ -92,9 +92,13 @@ private:
         shard_replica shard;
         request_server requests;
         net::monotonic_time due = net::no_deadline;
+        bool is_woken = false;
         bool is_throttled = false;
     };
 
+    /// Makes the next tick include a shard.
+    void wake(std::uint32_t shard);
+    /// Sets the shard's timer.
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
     [[nodiscard]] std::vector<std::uint64_t> find_zones() const;
@@ -102,11 +106,11 @@ private:
     [[nodiscard]] std::uint64_t zone_of(node_id node) const;
     /// Returns the replicas of a shard and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
-    /// Recounts the awaited members, and makes all shards due.
     /// Gives each shard of a cache whose replicas are all unreachable to other members, where it starts empty.
     void replace_unreachable_shards();
     /// `absent` is ascending.
     [[nodiscard]] shard_map assign_without(const std::vector<node_id>& absent) const;
+    /// Recounts the awaited members, and wakes all shards.
     void take_census();
     void tick_shard(net::monotonic_time now, std::uint32_t shard);
     void send_announcements(protocol_output& out);
@@ -115,6 +119,8 @@ private:
     std::deque<slot> slots_;
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
+    /// The shards that wait for the next tick. Their timers stay, since most ticks do not change them.
+    std::vector<std::uint32_t> woken_;
     std::map<link_id, keyspace_link>& links_ = space_.links;
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.

@@ -45,12 +45,20 @@ constexpr std::size_t listed_per_turn = 4096;
 } // namespace
 
 void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request) {
+    const std::uint32_t number = request.shard;
     if (request.action == keyspace_action::watch) {
+        space_.wake(number);
         return shard_.serves() ? shard_.copy()->watches().accept(now, call, request)
                                : send_reply(shared_, call.id, moving_reply());
     }
     const auto added = enqueue(now, call.id, std::move(request), call.timeout);
     shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
+    if (auto reply = try_at_once(now, *added)) {
+        send(now, *added, *std::move(reply));
+        requests_.erase(added);
+    } else {
+        space_.wake(number);
+    }
 }
 
 net::task<codec::keyspace_reply> request_server::call(const codec::keyspace_request& request,

@@ -17,7 +17,7 @@ class request_server {
 public:
     request_server(keyspace_state& space, shard_replica& shard) noexcept : space_(space), shard_(shard) {}
 
-    /// Queues another node's request for the next serve(). It is dropped if its call is cancelled.
+    /// Answers another node's request, or queues it for serve(). It is dropped if its call is cancelled.
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
     /// Carries out a request of this node, and suspends only if the request has to wait. `request` must outlive the task.
@@ -73,7 +73,7 @@ private:
     std::list<open_request>::iterator enqueue(net::monotonic_time now,
                                               std::variant<call_id, own_caller*> caller,
                                               codec::keyspace_request request, net::nanoseconds timeout);
-    /// Begins a request of this node. Returns its reply, unless a tick would have to finish it.
+    /// Begins a request. Returns its reply, unless a tick would have to finish it.
     [[nodiscard]] std::optional<codec::keyspace_reply> try_at_once(net::monotonic_time now,
                                                                    open_request& open);
     /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the

@@ -270,6 +270,9 @@ void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produc
     protocol_output own;
     for (protocol* const each : protocols_) {
         each->tick(now, own);
+        if (own.frames.empty() && own.failed.empty() && own.records.empty()) {
+            continue;
+        }
         for (const protocol_output::outgoing& sent : own.frames) {
             exchange_.send_withheld(sent.link, produced);
         }

@@ -215,7 +215,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (space_.shared.next_move > now && needs_source()) {
         due = std::min(due, space_.shared.next_move);
     }
-    const bool has_changed = std::exchange(announced_, describe()) != describe();
+    const codec::announced_copy before = std::exchange(announced_, describe());
+    const bool has_changed = before != announced_;
     if (std::exchange(needs_review_, has_changed) || has_changed) {
         announce(outgoing);
     }

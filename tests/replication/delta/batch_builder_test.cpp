@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(shards_that_share_a_pacer_wait_when_their_load_adds_up) {
             shards[next % shards.size()].add("basket", std::to_string(next % 1000));
             for (batch_builder& each : builders) {
                 const bool was_open = each.is_open();
-                const net::monotonic_time due = each.close_if_due(now, in_flight::little);
+                const net::monotonic_time due = each.close_if_due(now, in_flight::nothing);
                 BOOST_TEST_REQUIRE((due == net::no_deadline || due <= now + 2ms));
                 batches += was_open && !each.is_open() ? 1 : 0;
             }

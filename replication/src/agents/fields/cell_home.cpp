@@ -219,8 +219,8 @@ net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, oper
     // A small cluster may once have been larger, so only the shard knows which copies a majority read must hear.
     const bool is_majority_read =
         kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
-    if (const std::size_t copies = context_->at_most_members(factor);
-        wanted.depends_on_members() && copies < factor && !is_majority_read) {
+    const bool may_shrink = wanted.depends_on_members() && !is_majority_read;
+    if (const std::size_t copies = may_shrink ? context_->at_most_members(factor) : factor; copies < factor) {
         const consistency_level counted = consistency_level::nodes(
             wanted.which() == consistency_level::kind::all ? copies : std::min(copies, factor / 2 + 1));
         wanted = wanted.is_durable() ? counted.durable() : counted;

@@ -22,7 +22,7 @@ constexpr std::size_t frame_overhead = 256;
 constexpr std::int64_t unpaced_changes_per_interval = 8;
 /// The budget holds the growth of this many intervals, so that writes which come close together by chance do not wait.
 constexpr std::int64_t budget_intervals = 4;
-/// Bounds the debt of batches that were closed on demand, without waiting for the pacer.
+/// The longest pause. Only a pacer that several shards share reaches it, unless batches are closed on demand.
 constexpr std::int64_t pause_intervals_max = 8;
 
 } // namespace
@@ -34,10 +34,10 @@ void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanos
     const auto counted =
         std::min(static_cast<std::int64_t>(changes), unpaced_changes_per_interval * budget_intervals / 2);
     const net::monotonic_time from = std::max(until_, now - budget_intervals * interval);
-    // The pause ends after one interval, unless many shards close batches. Each of these still counts as one change,
-    // so load never causes more batches than the budget has changes.
-    const net::monotonic_time end = std::max(now + interval, from + each);
-    until_ = std::min({from + counted * each, end, now + pause_intervals_max * interval});
+    // Each batch prolongs the pause by one interval at most. So load that is spread over many shards causes no more
+    // batches than load on one, until the pause has reached its limit.
+    until_ = std::min(
+        {from + counted * each, std::max(from, now) + interval, now + pause_intervals_max * interval});
 }
 
 batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled()) {}
@@ -50,6 +50,10 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
     if (open_since_ == net::no_deadline) {
         open_since_ = now;
         paced_until_ = pacer_->until();
+    }
+    // That one shard has nothing in flight says little about the load of all.
+    if (earlier == in_flight::nothing && pacer_ != &own_pacer_) {
+        earlier = in_flight::little;
     }
     net::monotonic_time due = net::later(open_since_, context_.options.batch_interval_max);
     if (earlier == in_flight::little) {

@@ -230,8 +230,10 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void replicator::close_batch_if_due(net::monotonic_time now) {
-    const bool may_wait = own_.is_open() && !has_uncounted_lag();
-    wake_at(own_.close_if_due(now, may_wait ? own_in_flight() : in_flight::nothing));
+    if (has_uncounted_lag()) {
+        own_.close(now);
+    }
+    wake_at(own_.close_if_due(now, own_.is_open() ? own_in_flight() : in_flight::nothing));
 }
 
 void replicator::wake_links(net::monotonic_time now) {
