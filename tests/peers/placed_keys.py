@@ -8,6 +8,7 @@ Four peers with disks keep two copies of each key. One of them is killed, a fift
 
 import re
 import signal
+import socket
 import subprocess
 import time
 
@@ -171,6 +172,22 @@ def large_values_travel_in_pieces(peers):
                    == ["OK", len(value) + 1, value + "!", 1], f"expected {peer.name} to return the large value")
 
 
+def large_replies_of_a_pipeline_are_fetched_one_by_one(peer):
+    """The client reads nothing, after small replies have made the peer send many requests at once."""
+    def forwarded():
+        return placement_of(peer)["forwarded_requests"]
+
+    key = next(key for key in KEYS if key not in peer.held)
+    with peer.client() as client:
+        client.pipeline([("SET", f"p:{{{key}}}large", "x" * 4_000_000), *[("GET", key)] * 500])
+        before = forwarded()
+        client.socket.sendall(encode(("GET", f"p:{{{key}}}large")) * 40)
+        client.socket.recv(1, socket.MSG_PEEK)
+        expect(forwarded() - before < 20, "expected the first reply before most of the others are fetched")
+        expect_equal({len(client.reply()) for _ in range(40)}, {4_000_000})
+        client.pipeline([("DEL", f"p:{{{key}}}large"), ("WAIT", 1, 20_000)])
+
+
 def commands_cover_all_kinds(peers):
     ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     with peers[0].client() as client:
@@ -332,6 +349,7 @@ def one_round(cluster, random, sessions):
     expect_equal(ask(peers[1], "MGET", "p:brief0", "p:brief1"), [None, None])
     for peer in peers:
         peer.held = find_held_keys(peer)
+    large_replies_of_a_pipeline_are_fetched_one_by_one(peers[0])
     wait_counts_only_replicas_that_have_the_write(peers)
     a_replica_is_killed(peers)
     say("the keys have survived the loss of a replica")

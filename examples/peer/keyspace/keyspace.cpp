@@ -100,7 +100,7 @@ void keyspace::changed_remotely(const replication::stored_object& object) noexce
         if (object.is_packed() && &object.type() == &type_) {
             // The store leaves a changed object packed only if it was plain and still is, or if it is new. So note(),
             // which would wait for memory, is needed only if the store has grown.
-            if (objects_noted_ != objects_.size()) {
+            if (objects_noted_ != objects_.size() || has_missed_note_) {
                 note(object.index(), summary());
                 objects_noted_ = objects_.size();
             }
@@ -111,6 +111,7 @@ void keyspace::changed_remotely(const replication::stored_object& object) noexce
         swept_elsewhere_ += object.is_removed() && expired_.size() < before ? 1U : 0U;
     } catch (const std::bad_alloc&) {
         // The key was changed, but the counts are not up to date. The next change of the key corrects them.
+        has_missed_note_ = true;
     }
 }
 

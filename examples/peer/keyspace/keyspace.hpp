@@ -281,6 +281,8 @@ private:
     std::deque<noted_key> noted_;
     /// The size of the store when a packed key was last noted; 0 if an object was erased since.
     std::size_t objects_noted_ = 0;
+    /// True once note() has failed. The size of the store then no longer tells whether a key is new.
+    bool has_missed_note_ = false;
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;

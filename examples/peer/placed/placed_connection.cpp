@@ -44,6 +44,14 @@ constexpr std::size_t owed_bytes_max = 256UL * 1024;
     return kind;
 }
 
+[[nodiscard]] std::size_t size_of(placed_connection::arguments request) noexcept {
+    std::size_t bytes = 0;
+    for (const std::string_view each : request) {
+        bytes += each.size();
+    }
+    return bytes;
+}
+
 [[nodiscard]] std::string describe_error(const std::system_error& e) {
     return "ERR " + std::string(e.what());
 }
@@ -126,15 +134,13 @@ void placed_connection::gather(const command& what, arguments request, const rep
         builder.add(what, request);
         shard = shard_of(request[static_cast<std::size_t>(what.first_key)]);
     }
-    for (const std::string_view each : request) {
-        owed_bytes_ += each.size();
-    }
-    owed_bytes_ += owes_replies() ? deferred().size() : 0;
+    owed_bytes_ += size_of(request) + (owes_replies() ? deferred().size() : 0);
     owed_.push_back({shard, &what, requests_, std::move(wanted), reply.without_sharing()});
 }
 
 bool placed_connection::can_overlap(arguments request) const {
-    if (owed_.size() >= window_ || owed_bytes_ + owed_.back().following.size() >= owed_bytes_max) {
+    if (owed_.size() >= window_ ||
+        owed_bytes_ + owed_.back().following.size() + size_of(request) >= owed_bytes_max) {
         return false;
     }
     // Whatever the executor does with such a command, it neither waits nor looks at other keys.
@@ -169,23 +175,44 @@ net::task<> placed_connection::send_gathered() {
     co_await net::when_all(std::move(lines));
     std::size_t largest = 1;
     for (const owed_reply& each : owed_) {
-        largest = std::max(largest, each.answer->size());
+        largest = std::max(largest, each.answer ? each.answer->size() : 0);
     }
     window_ = std::clamp<std::size_t>(owed_bytes_max / largest, 1, std::min(2 * window_, owed_replies_max));
     owed_bytes_ = 0;
 }
 
 net::task<> placed_connection::send_in_order(std::uint32_t shard) {
-    for (auto series = next_series(shard); !series.empty(); series = next_series(shard)) {
+    // Large replies are passed on before more are fetched, so that the client's backlog limits them.
+    while (!is_holding_much() || (shard == owed_.front().shard && !owed_.front().answer)) {
+        const std::vector<owed_reply*> series = next_series(shard);
+        if (series.empty()) {
+            break;
+        }
         // The first request is always answered, but the replica may leave the others to the next round.
         raft_request wanted = std::move(series.front()->wanted);
         for (const owed_reply* const each : std::span(series).subspan(1)) {
             wanted.commands.push_back(each->wanted.commands.front());
         }
-        net::task<response> request = send(shard, std::move(wanted), series.back()->number);
-        response found = co_await std::move(request);
-        distribute(std::move(found), series);
+        try {
+            net::task<response> request = send(shard, std::move(wanted), series.back()->number);
+            response found = co_await std::move(request);
+            distribute(std::move(found), series);
+        } catch (...) {
+            reply_writer failure;
+            reply_failure(failure, 0, [](const std::system_error& e) {
+                return "UNKNOWN the command may have been applied: " + std::string(e.what());
+            });
+            distribute({failure.bytes()}, series);
+        }
     }
+}
+
+bool placed_connection::is_holding_much() const noexcept {
+    std::size_t bytes = 0;
+    for (const owed_reply& each : owed_) {
+        bytes += each.answer ? each.answer->size() : 0;
+    }
+    return bytes >= owed_bytes_max;
 }
 
 std::vector<placed_connection::owed_reply*> placed_connection::next_series(std::uint32_t shard) {

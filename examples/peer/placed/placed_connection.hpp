@@ -49,8 +49,8 @@ public:
     /// True if the executor may get this request although replies are owed.
     [[nodiscard]] bool can_overlap(arguments request) const;
 
-    /// Writes the oldest reply that is owed, and those that were deferred behind it. The first call carries out all
-    /// gathered requests, so no request may be accepted until nothing is owed. If cancelled, it loses their replies.
+    /// Writes the oldest reply that is owed, and those that were deferred behind it. Carries out the gathered requests
+    /// if necessary. No request may be accepted from now until nothing is owed. If cancelled, it loses replies.
     [[nodiscard]] net::task<> reply_next(reply_writer& reply);
 
     [[nodiscard]] std::uint32_t shards() const noexcept { return space_.options().shards; }
@@ -118,9 +118,11 @@ private:
                                 reply_writer& reply);
     /// Adds a request, or the client's block, to `owed_`. Throws command_error.
     void gather(const command& what, arguments request, const reply_writer& reply);
-    /// Carries out the requests in `owed_` concurrently, but those of one shard in order.
+    /// Carries out requests in `owed_` concurrently, but those of one shard in order. Answers at least the first.
     [[nodiscard]] net::task<> send_gathered();
     [[nodiscard]] net::task<> send_in_order(std::uint32_t shard);
+    /// True if the answers in `owed_` are large.
+    [[nodiscard]] bool is_holding_much() const noexcept;
     /// Returns the first unanswered request of a shard, and the following ones that can travel with it.
     [[nodiscard]] std::vector<owed_reply*> next_series(std::uint32_t shard);
     /// Answers one or more of the first requests of a series.

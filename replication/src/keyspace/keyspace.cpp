@@ -96,6 +96,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     // The encoder would refuse this, but a request that this node serves is not encoded.
     if (const std::size_t limit = space.shared().node.shard.delta.frames.key_bytes_max;
         request.key.size() > limit) {
+        ++(request.is_read() ? space.counters().reads_failed : space.counters().writes_rejected);
         co_return result<>::rejected(
             errc::invalid_request,
             fmt::format("expected a key of at most {} bytes, found {}", limit, request.key.size()));

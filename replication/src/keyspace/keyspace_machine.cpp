@@ -331,9 +331,11 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
         wake(each->second);
     }
-    const std::vector<std::uint32_t> due = std::exchange(woken_, {});
     bool has_move_ended = false;
-    for (const std::uint32_t shard : due) {
+    // A shard that is woken during this loop, after its own tick, waits for the next one.
+    for (std::size_t left = woken_.size(); left > 0; --left) {
+        const std::uint32_t shard = woken_.front();
+        woken_.pop_front();
         const std::size_t moves = space_.moves;
         tick_shard(now, shard);
         has_move_ended = has_move_ended || space_.moves < moves;

@@ -120,7 +120,7 @@ private:
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
     /// The shards that wait for the next tick. Their timers stay, since most ticks do not change them.
-    std::vector<std::uint32_t> woken_;
+    std::deque<std::uint32_t> woken_;
     std::map<link_id, keyspace_link>& links_ = space_.links;
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.

@@ -257,6 +257,9 @@ codec::keyspace_reply request_server::count(open_request& open) {
             open.mark = data.mark();
             // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
             open.relied_on = open.has_own_delta ? data.delta().joined() : data.delta().covered();
+            if (needs_peers) {
+                data.writes().await_reports(open.relied_on);
+            }
             data.writes().request_sync(*open.mark, wanted);
             data.writes().request_sync(*open.mark, open.awaits_disk ? own_disk : consistency_level::local);
         }

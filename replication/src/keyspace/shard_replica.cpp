@@ -73,7 +73,8 @@ bool shard_replica::serves() const noexcept {
 }
 
 bool shard_replica::is_responsible() const noexcept {
-    if (space_.shared.gives_up_shards || is_departing()) {
+    // A request can arrive between the fencing of the node and the tick that updates `gives_up_shards`.
+    if (space_.shared.gives_up_shards || space_.shared.node.is_fenced() || is_departing()) {
         return false;
     }
     return is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer());
@@ -508,8 +509,9 @@ void shard_replica::drop_copy(net::monotonic_time now) {
     if (disk != nullptr && disk->is_writing_snapshot()) {
         return; // the end of the snapshot causes a tick
     }
-    dropped_.merge(copy_->data().token());
-    dropped_incarnation_ = incarnation_;
+    if (is<filled>()) {
+        dropped_[incarnation_] = copy_->data().token();
+    }
     if (disk != nullptr) {
         // The node stays a holder until then, since a crash would bring the copy back.
         disk->drop([this] {
@@ -768,8 +770,13 @@ shard_role shard_replica::role() const noexcept {
 }
 
 causal_token shard_replica::token_since(std::uint64_t incarnation) const {
+    if (const auto found = dropped_.lower_bound(incarnation); found != dropped_.end()) {
+        return found->second;
+    }
+    PHOENIX_ASSERT(copy_ != nullptr, "a copy that has served exists, or has left its token", number_,
+                   incarnation);
     // The tokens of a copy also name what it had before a reload.
-    return copy_ != nullptr && incarnation > dropped_incarnation_ ? copy_->data().token() : dropped_;
+    return copy_->data().token();
 }
 
 bool shard_replica::has_disk_trouble() const noexcept {

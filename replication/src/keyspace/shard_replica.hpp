@@ -259,9 +259,9 @@ private:
     bool has_lost_copy_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
-    /// All that the dropped copies of this process have had, and the last incarnation of any of them.
-    causal_token dropped_;
-    std::uint64_t dropped_incarnation_ = 0;
+    /// The last token of each copy that this process has filled and dropped, by its last incarnation. Merged, they would
+    /// soon name retired incarnations in a way that no replica accepts.
+    std::map<std::uint64_t, causal_token> dropped_;
     identity_watch identity_{ack_options().repeat_interval};
     net::monotonic_time load_deadline_ = net::no_deadline;
 

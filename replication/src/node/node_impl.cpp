@@ -385,6 +385,10 @@ void node_impl::tick(std::optional<tick_group> only) {
         log_->tick();
     }
     shard_.before_tick();
+    if (only && work_.is_set()) {
+        // The first write of a loading node has changed its formats, whose rows must leave ahead of the batch.
+        only.reset();
+    }
     shard_.notify(protocols_.tick(loop_.now(), close, only));
     renew_if_due();
     shard_.advance();

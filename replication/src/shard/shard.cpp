@@ -481,7 +481,7 @@ std::optional<batch_vector> shard::refuse_writes() {
 }
 
 void shard::await_reports() {
-    delta_.acks().await(loop_.now(), delta_.joined());
+    writes_.await_reports(delta_.joined());
     work_.set();
 }
 
@@ -559,7 +559,7 @@ std::function<std::optional<acknowledgements>()> shard::watch_level(const object
     written.type = type.id();
     writes_.request_sync(written, wanted);
     if (!wanted.is_local()) {
-        delta_.acks().await(loop_.now(), delta_.covered());
+        writes_.await_reports(delta_.covered());
     }
     if (needs_disk) {
         writes_.request_sync(written, consistency_level::local.durable());

@@ -318,7 +318,7 @@ private:
     anti_entropy repair_;
     durable_vectors durable_;
     quorum quorum_{delta_.acks()};
-    write_tracker writes_{loop_, delta_, durable_, quorum_};
+    write_tracker writes_{loop_, delta_, durable_, quorum_, work_};
     token_tracker tokens_;
     life_cycle life_;
     /// Empty without context::log.

@@ -125,6 +125,19 @@ BOOST_AUTO_TEST_CASE(a_copy_that_lacks_a_write_of_the_token_cannot_be_visited) {
     BOOST_TEST(can_visit());
 }
 
+BOOST_AUTO_TEST_CASE(a_write_without_effect_meets_its_level_promptly_beside_a_steady_writer) {
+    behaviour_lab lab(placed_kind(true));
+    keyspace& space = placed_at(lab, lab.user).space;
+    for (int round = 0; round < 100; ++round) {
+        BOOST_TEST_REQUIRE(lab.add(lab.replicas[0], lab.key, std::to_string(round)).is_ok());
+        lab.world.run_for(5ms);
+        // The level covers the other replica's write, which the third one has not reported to this node.
+        const result<> removed =
+            lab.await(lab.user, space.remove<words>("{t}none", consistency_level::all, 100ms));
+        BOOST_TEST_REQUIRE(removed.is_ok(), "round " << round << ": " << removed.reason);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica) {
     behaviour_lab lab(placed_kind(false, 2));
     const node_id first = preferred_replica(lab);

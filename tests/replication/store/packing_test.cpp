@@ -185,6 +185,33 @@ BOOST_AUTO_TEST_CASE(compact_and_full_forms_give_equal_bytes_and_results_on_rand
     BOOST_TEST(packed > 6000U);
 }
 
+BOOST_AUTO_TEST_CASE(a_packed_part_is_published_without_the_rest_of_its_object) {
+    packing_store own(0, 0, 1);
+    packing_store other(0, 0, 2);
+    own.count(0);
+    other.count(0);
+    other.send(&own);
+    own.rest();
+    other.rest();
+    BOOST_TEST_REQUIRE(other.at(0).is_packed());
+    own.publish(0, other.at(0));
+    crdt::byte_writer published;
+    own.at(0).write_pending(published);
+    BOOST_TEST((published.take() == encoding_of(other.at(0))));
+}
+
+BOOST_AUTO_TEST_CASE(a_store_that_is_never_packed_creates_no_packed_objects) {
+    packing_store writer(0, 0, 1);
+    packing_store deltas(0, 0, 2);
+    writer.count(0);
+    writer.send(&deltas);
+    BOOST_TEST(count_unpacked(deltas) == 1U);
+    deltas.rest();
+    writer.count(1);
+    writer.send(&deltas);
+    BOOST_TEST(count_unpacked(deltas) == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(the_working_set_grows_only_if_that_avoids_conversions) {
     packing_store objects(10, 300);
     const auto count_all = [&](std::size_t keys, int rounds) {

@@ -249,9 +249,12 @@ std::optional<operation_effect> applied_state::apply(const entry& next, const op
         if (!in.can_follow(from.predecessor)) {
             return operation_effect{kind::early, from.id, from.attempt};
         }
-        stored = &in.results.add(from.id.number, {index_, next.kind == fence_entry
-                                                              ? settle(from.data)
-                                                              : machine_.apply({index_, time_, from.data})});
+        if (next.kind == fence_entry) {
+            stored = &in.results.add(from.id.number, {index_, settle(from.data)});
+        } else {
+            stored = &in.results.record(from.id.number, index_,
+                                        [&] { return machine_.apply({index_, time_, from.data}); });
+        }
     }
     return operation_effect{stored->index != log_index() ? kind::executed : kind::prevented, from.id,
                             from.attempt, stored->index, stored->bytes};

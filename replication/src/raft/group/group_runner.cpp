@@ -326,12 +326,17 @@ void group_runner::tick(net::monotonic_time now) {
     for (auto next = writers_.begin(); next != writers_.end() && next->first <= log_->durable(); ++next) {
         schedule(slots_.at(next->second));
     }
-    running_.clear();
-    running_.swap(scheduled_);
-    for (slot* const each : running_) {
-        // A group's write can make the shared log fail, which stops all groups. So check before each group.
-        if (is_running_) {
-            run_group(*each);
+    // If a group throws, those behind it stay scheduled, and it takes the last place. So it cannot keep them from running.
+    std::ptrdiff_t taken = 0;
+    const scope_exit at_end([&] { scheduled_.erase(scheduled_.begin(), scheduled_.begin() + taken); });
+    // A group's write can make the shared log fail, which stops all groups. So check before each group.
+    for (const std::ptrdiff_t count = std::ssize(scheduled_); taken < count && is_running_;) {
+        slot& next = *scheduled_.begin()[taken++];
+        try {
+            run_group(next);
+        } catch (...) {
+            schedule(next);
+            throw;
         }
     }
 }

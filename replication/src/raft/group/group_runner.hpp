@@ -103,8 +103,6 @@ private:
     std::map<std::uint64_t, slot> slots_;
     /// Groups to run in the next tick.
     std::vector<slot*> scheduled_;
-    /// The groups of the present tick. Kept between the ticks only to reuse its memory.
-    std::vector<slot*> running_;
     /// Groups sorted by their next timeout (`timers_`), and by the log record that they wait for (`writers_`).
     std::set<std::pair<net::monotonic_time, std::uint64_t>> timers_;
     std::set<std::pair<std::uint64_t, std::uint64_t>> writers_;

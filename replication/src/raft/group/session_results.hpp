@@ -50,6 +50,22 @@ public:
         return found != nullptr ? *found : late_.emplace(number, std::move(added)).first->second;
     }
 
+    /// Adds the result of execute(). The memory is allocated first: a command that has run, but has left no result, would
+    /// run again. Preconditions: there is no such result, and execute() does not use this object.
+    template <class Execute>
+    const stored_result& record(std::uint64_t number, log_index index, const Execute& execute) {
+        const bool is_queued = is_next(number);
+        stored_result& added = is_queued ? queue_.emplace_back(number, stored_result{index}).second
+                                         : late_.emplace(number, stored_result{index}).first->second;
+        try {
+            added.bytes = execute();
+        } catch (...) {
+            is_queued ? queue_.pop_back() : static_cast<void>(late_.erase(number));
+            throw;
+        }
+        return added;
+    }
+
     void forget_before(std::uint64_t number) noexcept {
         while (!queue_.empty() && queue_.front().first < number) {
             queue_.pop_front();

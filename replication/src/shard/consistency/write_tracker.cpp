@@ -42,7 +42,7 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark
     const net::monotonic_time deadline = net::later(began, timeout);
     request_sync(mark, wanted);
     if (!wanted.is_local()) {
-        delta_.acks().await(began, received);
+        await_reports(received);
     }
     for (bool has_time = true;;) {
         acknowledgements found = acknowledged(mark, wanted, received);
@@ -51,6 +51,12 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark
             co_return wanted.check(std::move(found));
         }
         has_time = co_await reported_.wait_until(deadline);
+    }
+}
+
+void write_tracker::await_reports(const batch_vector& batches) {
+    if (delta_.acks().await(loop_.now(), batches)) {
+        work_.set();
     }
 }
 

@@ -22,9 +22,9 @@ namespace phoenix::replication::detail {
 class write_tracker {
 public:
     /// The arguments must outlive the tracker.
-    write_tracker(net::loop& owner, replicator& sync, durable_vectors& on_disk,
-                  const quorum& members) noexcept
-        : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members) {}
+    write_tracker(net::loop& owner, replicator& sync, durable_vectors& on_disk, const quorum& members,
+                  net::event& work) noexcept
+        : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members), work_(work) {}
 
     /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Must also
     /// be called right before the process changes its incarnation, so that later marks cover earlier writes.
@@ -45,6 +45,9 @@ public:
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 
+    /// Has the peers report soon that they have these batches. Unasked, a peer tells only a batch's origin at once.
+    void await_reports(const batch_vector& batches);
+
     /// If the level is durable, asks the disks that it needs to sync at once.
     void request_sync(const write_mark& mark, consistency_level wanted);
 
@@ -61,6 +64,7 @@ private:
     replicator& delta_;
     durable_vectors& on_disk_;
     const quorum& members_;
+    net::event& work_;
     /// The last batch of each incarnation of this process.
     batch_vector written_;
     std::uint64_t changes_seen_ = 0;

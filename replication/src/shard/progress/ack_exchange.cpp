@@ -234,16 +234,18 @@ void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_
     }
 }
 
-void ack_exchange::await(net::monotonic_time now, const batch_vector& batches) {
+bool ack_exchange::await(net::monotonic_time now, const batch_vector& batches) {
+    const bool was_polling = poll_due_ != net::no_deadline;
     // With few links, the acks that a writer has requested usually bring these entries, so no probe is needed.
     const net::monotonic_time first = pace().takes_turns() ? now : net::later(now, options_.interval);
     for (const auto& [origin, number] : batches) {
         if (origin != objects_.self() && number > awaited_.at(origin)) {
             awaited_.advance(origin, number);
             awaited_until_ = net::later(now, options_.repeat_interval);
-            poll_due_ = poll_due_ == net::no_deadline ? first : poll_due_;
+            poll_due_ = was_polling ? poll_due_ : first;
         }
     }
+    return !was_polling && poll_due_ != net::no_deadline;
 }
 
 void ack_exchange::poll(net::monotonic_time now) noexcept {

@@ -135,8 +135,8 @@ public:
     void announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept;
 
     /// Records that a caller waits until the peers have reported these batches, which other nodes have made. Peers that
-    /// do not report them soon are asked.
-    void await(net::monotonic_time now, const batch_vector& batches);
+    /// do not report them soon are asked. Returns true if that needs a tick.
+    bool await(net::monotonic_time now, const batch_vector& batches);
 
     /// Wakes the links whose timers have expired, or whose turn it is.
     void wake_due(net::monotonic_time now) noexcept;

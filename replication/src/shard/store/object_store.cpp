@@ -141,8 +141,8 @@ bool object_store::rewrite_locally(stored_object& object) {
     if (found == nullptr) {
         // Only an unpacked object can tell whether it is watched, and can start above the numbers of erased ones.
         const packed_contents contents{type, key, delta};
-        if (working_set_->is_full() && watcher_ == nullptr && used_ == crdt::used_numbers() &&
-            contents.fit_a_block() && plain->is_plain(delta)) {
+        if (working_set_->is_full() && working_set_->has_packed() && watcher_ == nullptr &&
+            used_ == crdt::used_numbers() && contents.fit_a_block() && plain->is_plain(delta)) {
             changed = &objects_.create(contents);
         }
     } else if (can_rewrite(*found)) {
@@ -415,7 +415,11 @@ void object_store::publish(std::size_t index, const stored_object& part) {
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
-    object.publish(part.is_packed() ? object : part);
+    if (part.is_packed()) {
+        object.publish(*part.clone());
+    } else {
+        object.publish(part);
+    }
 }
 
 void object_store::set_wall_time(std::uint64_t wall_us) {

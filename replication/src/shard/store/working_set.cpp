@@ -231,6 +231,7 @@ net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
         decay_due_ = net::later(now, capacity_decay_interval);
     }
     admitted_ = 0;
+    has_packed_ = true;
     const bool has_grown = guests_.places + residents_.places > places_after_packing_;
     allowance work{has_grown ? packing_work_max : packing_work_min};
     const bool is_done = (guests_.places == 0 || trim(guests_, 0, work)) &&

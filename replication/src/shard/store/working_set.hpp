@@ -51,6 +51,10 @@ public:
     /// True if a new member would be a guest.
     [[nodiscard]] bool is_full() const noexcept { return residents_.places >= capacity_min_; }
 
+    /// True once pack() has been called. Only that frees the blocks which packed objects abandon, and the temporary stores
+    /// of deltas never call it.
+    [[nodiscard]] bool has_packed() const noexcept { return has_packed_; }
+
     /// Makes an object a member, and returns its unpacked form. The packed form stays in memory until the next pack().
     unpacked_object& admit(stored_object& object);
 
@@ -119,6 +123,7 @@ private:
     std::uint8_t epoch_ = 1;
     std::size_t misses_ = 0;
     /// net::no_deadline while the capacity is at its minimum.
+    bool has_packed_ = false;
     net::monotonic_time decay_due_ = net::no_deadline;
     std::function<void()> alert_;
     /// Empty between calls.

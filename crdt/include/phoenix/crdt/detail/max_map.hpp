@@ -109,6 +109,8 @@ public:
         return known->total;
     }
 
+    void reserve(std::size_t keys) { entries_.reserve(keys); }
+
     /// Appends an entry. Preconditions: its key is the highest, and its totals are not all zero.
     void append(const Key& key, const totals& total) { entries_.emplace_back(key, total); }
 

@@ -292,6 +292,10 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
     if (before > highest - units) {
         return 0;
     }
+    if (known == nullptr) {
+        // A failure between the two insertions below would leave an empty share, which no decoder accepts.
+        shares_.reserve(shares_.size() + 1);
+    }
     numbers& in_delta = delta.shares_.all_of(here);
     numbers& mine = known != nullptr ? known->total : shares_.all_of(here);
     in_delta[total_of(lane)] = mine[total_of(lane)] = before + units;
