@@ -38,6 +38,7 @@ phoenix_bench_program(phoenix_bench_levels "phoenix_bench_levels.cpp;crdt/measur
 phoenix_bench_program(phoenix_bench_threads "phoenix_bench_threads.cpp;crdt/measure.cpp" phoenix::threads)
 phoenix_bench_program(phoenix_bench_tiers "phoenix_bench_tiers.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_agents_node agents_node.cpp phoenix::replication)
+phoenix_bench_program(phoenix_bench_agent_copies "agent_copies.cpp;../support/test_cluster.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
 phoenix_bench_program(phoenix_bench_mesh_growth "mesh_growth.cpp;../support/test_cluster.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
 phoenix_bench_program(phoenix_bench_meshes "phoenix_bench_meshes.cpp;../support/test_cluster.cpp;meshes/rivals.cpp;meshes/workloads.cpp;crdt/measure.cpp" phoenix::replication phoenix::net_sim)
 

@@ -19,6 +19,7 @@ bench_programs = [
   ['phoenix_bench_scrapes', ['phoenix_bench_scrapes.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_threads', ['phoenix_bench_threads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_tiers', ['phoenix_bench_tiers.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
+  ['phoenix_bench_agent_copies', ['agent_copies.cpp', '../support/test_cluster.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
   ['phoenix_bench_agents_node', ['agents_node.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_mesh_growth', ['mesh_growth.cpp', '../support/test_cluster.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
