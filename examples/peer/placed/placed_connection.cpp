@@ -143,7 +143,7 @@ bool placed_connection::can_overlap(arguments request) const {
         owed_bytes_ + owed_.back().following.size() + size_of(request) >= owed_bytes_max) {
         return false;
     }
-    // Whatever the executor does with such a command, it neither waits nor looks at other keys.
+    // The executor neither waits for such a command, nor looks at other keys.
     const command* const what = request.size() < 2 ? nullptr : find_command(request[0]);
     return what != nullptr && what->raft_handler != nullptr && what->first_key == 1 && what->last_key == 1 &&
            run_.options().kind_of(request[1]) == key_kind::placed;
