@@ -172,6 +172,22 @@ def large_values_travel_in_pieces(peers):
                    == ["OK", len(value) + 1, value + "!", 1], f"expected {peer.name} to return the large value")
 
 
+def a_pipeline_is_answered_before_whatever_ends_it(peer, random):
+    """The pipeline arrives in pieces that end anywhere, and its keys are at this peer and at others."""
+    keys = [f"p:{{{key}}}end" for key in KEYS[:12]]
+    commands = [command for key in keys for command in (("SET", key, ""), ("APPEND", key, "tea"), ("GETDEL", key), ("GET", key))]
+    answers = b"+OK\r\n:3\r\n$3\r\ntea\r\n$-1\r\n" * len(keys)
+    for end, last in ((b"", b""), (b"QUIT\r\n", b"+OK"), (b"*1\r\n$x\r\n", b"-ERR Protocol"), (b"*2\r\n$3\r\nGET", b""),
+                      (b"HELLO 3\r\n", b"%"), (b"RESET\r\n", b"+RESET"), (b"SUBSCRIBE news\r\n", b"*3")):
+        with peer.client() as client:
+            rest = b"".join(map(encode, commands)) + end
+            while rest:
+                rest = rest[client.socket.send(rest[:random.randint(1, 600)]):]
+            client.socket.shutdown(socket.SHUT_WR)
+            received = client.socket.makefile("rb").read()
+            expect(received.startswith(answers + last), f"expected all replies before that of {end}, found {received}")
+
+
 def large_replies_of_a_pipeline_are_fetched_one_by_one(peer):
     """The client reads nothing, after small replies have made the peer send many requests at once."""
     def forwarded():
@@ -349,6 +365,7 @@ def one_round(cluster, random, sessions):
     expect_equal(ask(peers[1], "MGET", "p:brief0", "p:brief1"), [None, None])
     for peer in peers:
         peer.held = find_held_keys(peer)
+    a_pipeline_is_answered_before_whatever_ends_it(peers[0], random)
     large_replies_of_a_pipeline_are_fetched_one_by_one(peers[0])
     wait_counts_only_replicas_that_have_the_write(peers)
     a_replica_is_killed(peers)
