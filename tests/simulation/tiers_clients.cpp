@@ -192,9 +192,10 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
     }
 }
 
-field_call tiers_clients::begin_call(const process& own, const tiers::field_base& target) const {
+field_call tiers_clients::begin_call(const process& own, const tiers::field_base& target,
+                                     bool is_update) const {
     const auto* const cell = tiers::cell_of(target);
-    const bool is_here = cell == nullptr || cell->is_here();
+    const bool is_here = cell == nullptr || (is_update ? cell->is_changed_here() : cell->is_here());
     return {own.self.self().node, own.number, witness_.now(),
             field_call::never,    !is_here,   is_here ? std::vector<node_id>() : cell->home().replicas()};
 }
@@ -218,7 +219,7 @@ void tiers_clients::end_update(const process& own, const std::string& what,
 template <class T>
 net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::field<T>* target,
                                                         unit_ledger* ledger) {
-    field_call call = begin_call(*own, *target);
+    field_call call = begin_call(*own, *target, false);
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
@@ -239,7 +240,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         return is_writing_ && ledger->size() < (is_set ? unit_ledger::units_max : tiers::counter_units_max);
     };
     std::optional<std::size_t> removed;
-    [[maybe_unused]] const bool is_forwarded = begin_call(*own, *target).is_forwarded;
+    [[maybe_unused]] const bool is_forwarded = begin_call(*own, *target, true).is_forwarded;
     if (!may_update() || own->random(3) != 0) {
         const unit_ledger::units present = co_await read_units(own, target, ledger);
         const std::size_t chosen = ledger->size() - 1 - own->random(8);
@@ -248,7 +249,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         }
         removed = chosen;
     }
-    const std::size_t unit = ledger->begin_update(begin_call(*own, *target), removed);
+    const std::size_t unit = ledger->begin_update(begin_call(*own, *target, true), removed);
     bool is_skipped = false;
     const auto change = [&](auto value) {
         if constexpr (is_set) {
@@ -282,7 +283,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
 // --- Plain values.
 
 net::task<> tiers_clients::use_value(process* own, number_field* target, value_ledger* ledger, success kind) {
-    field_call call = begin_call(*own, *target);
+    field_call call = begin_call(*own, *target, false);
     const bool is_cached = target->declared().consistency() == tiers::tier::cache;
     // Writes are so rare that values often expire.
     if (!is_writing_ || own->random(8) != 0) {
@@ -294,7 +295,7 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
         count(is_cached && value != 0 ? success::cache_hit : success::other);
         co_return;
     }
-    const std::uint64_t value = ledger->begin_write(call);
+    const std::uint64_t value = ledger->begin_write(begin_call(*own, *target, true));
     const auto assign = [value](std::uint64_t& present) {
         present = value;
     };

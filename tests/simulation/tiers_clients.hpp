@@ -93,8 +93,8 @@ private:
     [[nodiscard]] net::task<> use_register(process* own);
     [[nodiscard]] net::task<> use_local(process* own);
 
-    [[nodiscard]] field_call begin_call(const process& own,
-                                        const replication::agents::field_base& target) const;
+    [[nodiscard]] field_call begin_call(const process& own, const replication::agents::field_base& target,
+                                        bool is_update) const;
     /// Notes the end of an update, and counts it if it is done.
     void end_update(const process& own, const std::string& what, const replication::result<>& result,
                     success kind);

@@ -25,7 +25,8 @@ struct field_call {
     std::size_t process = 0;
     net::nanoseconds begin{0};
     net::nanoseconds end = never;
-    /// True if the call may have used another node's copy, because its own node did not serve the field's shard.
+    /// True if the call may have used another node's copy, because its own node did not serve the field's shard, or
+    /// passed updates on from a sick disk.
     bool is_forwarded = false;
     /// The replicas of that shard, if the call is forwarded.
     std::vector<node_id> replicas = {};
