@@ -69,8 +69,11 @@ template <class State>
 cost measure(std::size_t count, bool is_on_replica) {
     std::vector<std::vector<std::string>> ids(node_count);
     std::size_t written = 0;
-    test_cluster cluster(1,
-                         {.latency = 25us, .jitter = 0us, .tail_rate = 0, .short_rate = 0, .late_rate = 0});
+    net::sim::plan network;
+    network.latency = 25us;
+    network.jitter = 0us;
+    network.tail_rate = network.short_rate = network.late_rate = 0;
+    test_cluster cluster(1, network);
     for (node_id id = 1; id <= node_count; ++id) {
         test_node& added = cluster.add(test_cluster::options(id, test_cluster::addresses(node_count)),
                                        net::sim::node::silent());
