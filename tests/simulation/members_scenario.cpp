@@ -62,6 +62,10 @@ struct member_machine : test_node {
     bool is_isolated = false;
     /// True if the machine was removed and never returns.
     bool is_gone = false;
+    /// True once the cluster has refused to remove this node for good, unless a loss is accepted.
+    bool may_have_last_copies = false;
+    /// True once the machine has data on its disk that it has loaded while it was linked to all members.
+    bool has_heard_all = false;
     /// Valid while the node runs.
     member_process* process = nullptr;
 
@@ -288,6 +292,12 @@ private:
         member_process& process = *own.process;
         for (;;) {
             co_await net::sleep_for(200ms);
+            const auto is_heard = [&own](const auto& member) {
+                return member.first == own.id || own.is_linked(member.first);
+            };
+            own.has_heard_all = own.has_heard_all ||
+                                (own.keeps_data && !own->is_loading() && judge_.members().contains(own.id) &&
+                                 std::ranges::all_of(judge_.members(), is_heard));
             if (own.id == 1 && process.members->status().number == 0) {
                 const replication::result<std::uint64_t> founded = co_await process.members->bootstrap();
                 own.note("founds the list: " + text_of(founded));
@@ -296,6 +306,9 @@ private:
                 const replication::result<std::uint64_t> removed =
                     co_await process.members->remove(node_id(next.key()), next.mapped(), 2s);
                 own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
+                if (!removed && removed.reason.find("ACCEPT-LOSS") != std::string::npos) {
+                    cluster_[node_id(next.key())].may_have_last_copies = true;
+                }
             }
         }
     }
@@ -428,10 +441,20 @@ private:
                first->status().gc.blocked_by == own.id;
     }
 
+    /// True if fewer than half of the members can know that they have lost no write. A refusal to remove another node
+    /// without a loss is then right, even if nothing is missing.
+    [[nodiscard]] bool are_most_in_doubt() const {
+        const auto sure = std::ranges::count_if(judge_.members(), [this](const auto& member) {
+            return cluster_[member.first].has_heard_all && !cluster_[member.first].is_gone;
+        });
+        return 2 * sure < std::ssize(judge_.members());
+    }
+
     /// Does what an operator must do once the faults have ended.
     void attend(member_machine& own) {
         if (own.is_gone || pins_objects(own)) {
-            return ask_to_remove(own, departure::for_good);
+            const bool accepts_loss = own.may_have_last_copies && are_most_in_doubt();
+            return ask_to_remove(own, accepts_loss ? departure::with_loss : departure::for_good);
         }
         if (own.is_wanted || own.id == 1) {
             switch_on(own);
