@@ -50,10 +50,13 @@ def start_valkey(cluster, valkey):
 
 def cpu_per_request(loader, servers, command, connections, seconds):
     """Loads the first server, and returns the microseconds that all of them have used for a request."""
-    requests, used = commands_processed(servers[0]), sum(map(cpu_seconds, servers))
+    def total():
+        return sum(cpu_seconds(each.process) for each in servers)
+
+    requests, used = commands_processed(servers[0]), total()
     write_random_values([loader], servers[0].port, REQUESTS[command], "-n", KEYS, "-l", VALUE_BYTES, "-P", connections,
                         "--pipeline", PIPELINE, "-t", seconds)
-    return (sum(map(cpu_seconds, servers)) - used) * 1e6 / (commands_processed(servers[0]) - requests)
+    return (total() - used) * 1e6 / (commands_processed(servers[0]) - requests)
 
 
 def measure_keys(given, folder, scenes):
