@@ -13,6 +13,7 @@
 #include "../support/test_cluster.hpp"
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
+#include "visitor.hpp"
 
 #include <chrono>
 #include <cstdio>
@@ -32,14 +33,7 @@ namespace agents = replication::agents;
 constexpr std::size_t node_count = 9;
 constexpr std::size_t tasks_per_node = 4;
 
-template <bool IsPlaced>
-struct visitor {
-    static constexpr agents::policy rules =
-        IsPlaced ? agents::policy::crdt : agents::policy::crdt.on_all_nodes();
-
-    agents::field<agents::counter> visits{agents::runtime_policy(rules)};
-    agents::field<std::string> name{agents::runtime_policy(rules)};
-};
+using bench::visitor;
 
 /// For one agent.
 struct cost {

@@ -18,6 +18,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "keyspace/rendezvous.hpp"
+#include "visitor.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -33,14 +34,7 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace agents = replication::agents;
 
-template <bool IsPlaced>
-struct visitor {
-    static constexpr agents::policy rules =
-        IsPlaced ? agents::policy::crdt : agents::policy::crdt.on_all_nodes();
-
-    agents::field<agents::counter> visits{agents::runtime_policy(rules)};
-    agents::field<std::string> name{agents::runtime_policy(rules)};
-};
+using bench::visitor;
 
 /// Like a load balancer, it gives most agents to one of their replicas, and every 101st to an arbitrary node.
 class router {
