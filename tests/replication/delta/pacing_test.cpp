@@ -98,6 +98,20 @@ BOOST_AUTO_TEST_CASE(a_change_right_after_one_burst_does_not_wait) {
     BOOST_TEST(bench.count(1, "hits") == 101);
 }
 
+BOOST_AUTO_TEST_CASE(a_change_waits_one_interval_at_most_after_many_batches_were_closed_on_demand) {
+    lab bench = quiet_mesh(2);
+    for (int number = 0; number < 200; ++number) {
+        bench.count(0, "hits", 1);
+        (void)bench.machine(0).close_batch(bench.now());
+    }
+    bench.pass(0ns);
+    bench.count(0, "hits", 1);
+    bench.pass(0ns);
+    bench.count(0, "hits", 1);
+    bench.pass(delta_options().batch_interval_min);
+    BOOST_TEST(bench.count(1, "hits") == 202);
+}
+
 BOOST_AUTO_TEST_CASE(a_change_does_not_wait_if_few_others_would_share_its_batch) {
     lab bench = quiet_mesh(2);
     for (int number = 1; number <= 100; ++number) {

@@ -22,12 +22,13 @@ constexpr std::size_t frame_overhead = 256;
 constexpr std::int64_t unpaced_changes_per_interval = 8;
 /// The budget holds the growth of this many intervals, so that writes which come close together by chance do not wait.
 constexpr std::int64_t budget_intervals = 4;
-/// The longest pause. Only a pacer that several shards share reaches it, unless batches are closed on demand.
-constexpr std::int64_t pause_intervals_max = 8;
+/// The longest pause of a pacer that several shards share. That of a single shard is one interval.
+constexpr std::int64_t shared_pause_intervals_max = 8;
 
 } // namespace
 
-void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval) noexcept {
+void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval,
+                        std::int64_t intervals_max) noexcept {
     interval = std::min<net::nanoseconds>(interval, std::chrono::hours(1));
     const net::nanoseconds each = interval / unpaced_changes_per_interval;
     // One burst takes at most half of the budget: it has needed only one batch, and says little about the load.
@@ -36,8 +37,8 @@ void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanos
     const net::monotonic_time from = std::max(until_, now - budget_intervals * interval);
     // Each batch prolongs the pause by one interval at most. So load that is spread over many shards causes no more
     // batches than load on one, until the pause has reached its limit.
-    until_ = std::min(
-        {from + counted * each, std::max(from, now) + interval, now + pause_intervals_max * interval});
+    until_ =
+        std::min({from + counted * each, std::max(from, now) + interval, now + intervals_max * interval});
 }
 
 batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled()) {}
@@ -70,7 +71,8 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
 
 std::uint64_t batch_builder::close(net::monotonic_time now) {
     if (is_open()) {
-        pacer_->spend(now, context_.objects.pending_changes(), context_.options.batch_interval_min);
+        pacer_->spend(now, context_.objects.pending_changes(), context_.options.batch_interval_min,
+                      pacer_ != &own_pacer_ ? shared_pause_intervals_max : 1);
     }
     closing run;
     run.all = context_.objects.sorted_pending();

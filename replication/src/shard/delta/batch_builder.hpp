@@ -45,8 +45,9 @@ public:
     /// A batch that opens now may be closed at this time.
     [[nodiscard]] net::monotonic_time until() const noexcept { return until_; }
 
-    /// Accounts for a batch. `interval` is delta_options::batch_interval_min.
-    void spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval) noexcept;
+    /// Accounts for a batch. `interval` is delta_options::batch_interval_min, and `intervals_max` limits the pause.
+    void spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval,
+               std::int64_t intervals_max) noexcept;
 
 private:
     /// The budget is used up until this time, and has been growing since then.
