@@ -49,11 +49,19 @@ net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_
                                                        const consistency_level& wanted,
                                                        net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
+    write_tracker& writes = owner->impl_->data().writes();
+    if (has_own_delta) {
+        return writes.acknowledge_writes(type, wanted, timeout);
+    }
+    // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     write_mark mark = owner->mark();
     mark.type = type;
-    // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
-    return has_own_delta ? owner->until_acknowledged(mark, wanted, timeout)
-                         : owner->impl_->data().writes().write_barrier(mark, wanted, timeout);
+    return writes.write_barrier(mark, wanted, timeout);
+}
+
+void close_batch(node* owner) {
+    PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
+    static_cast<void>(owner->mark());
 }
 
 net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key, std::int64_t amount,

@@ -137,6 +137,7 @@ void shard::before_tick() {
     if (is_loading() && (objects_.pending() > 0 || delta_.last_own_batch() > 0)) [[unlikely]] {
         members_.list().formats().use();
     }
+    writes_.before_tick();
     if (disk_) {
         disk_->tick();
         if (durable_.is_sync_wanted()) {

@@ -8,6 +8,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <list>
 #include <optional>
@@ -153,6 +154,42 @@ BOOST_AUTO_TEST_CASE(writes_and_reads_do_not_wait_for_the_periodic_reports) {
     for (int round = 0; round < 3; ++round) {
         BOOST_TEST(is_met(lab.write(1, consistency_level::all, 1ms)));
         BOOST_TEST(is_met(lab.read(2, consistency_level::all, 1ms)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_awaited_writes_of_a_turn_share_a_batch_and_each_waits_for_its_own) {
+    levels_lab lab({.count = 2, .has_disks = true});
+    const auto write_many = [&](consistency_level wanted) {
+        std::vector<pending<result<acknowledgements>>> written;
+        for (int number = 0; number < 20; ++number) {
+            const auto increment = [](auto hits) {
+                hits.increment();
+            };
+            auto hits = lab[1]->open<crdt::grow_counter>(std::to_string(number));
+            written.push_back(lab.spawn(lab[1], hits.update(increment, wanted, 20ms)));
+        }
+        lab.world.run_for(30ms);
+        return std::ranges::count_if(written, [](const auto& each) { return each->value().is_ok(); });
+    };
+    const std::uint64_t before = lab[1]->status().delta.batches_made;
+    BOOST_TEST(write_many(consistency_level::all.durable()) == 20);
+    BOOST_TEST(lab[1]->status().delta.batches_made - before == 2U);
+    lab.partition({1});
+    BOOST_TEST(write_many(consistency_level::all) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(awaited_writes_to_one_key_do_not_wait_for_the_writes_of_other_nodes) {
+    levels_lab lab({});
+    lab.cut_link(2, 3);
+    lab.write(2, consistency_level::nodes(2));
+    lab.write(3, consistency_level::nodes(2));
+    std::vector<const std::optional<std::string>*> written;
+    for (int number = 0; number < 4; ++number) {
+        written.push_back(&lab.begin_write(1, consistency_level::all, 20ms));
+    }
+    lab.world.run_for(30ms);
+    for (const auto* const each : written) {
+        BOOST_TEST(is_met(each->value()));
     }
 }
 

@@ -59,6 +59,9 @@ namespace detail {
                                                                      const consistency_level& wanted,
                                                                      net::nanoseconds timeout);
 
+/// Puts the writes that `owner` has made so far into batches.
+void close_batch(node* owner);
+
 /// Implements object::acquire().
 [[nodiscard]] net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key,
                                                  std::int64_t amount, net::nanoseconds timeout);
@@ -158,9 +161,12 @@ public:
         } catch (const std::system_error& e) {
             return reject(e.code(), e.what());
         }
-        const bool had_delta = has_delta();
+        if (has_delta()) {
+            // An earlier delta would hide whether this write has one of its own.
+            detail::close_batch(owner_);
+        }
         update(std::forward<Change>(change));
-        return detail::acknowledge_writes(owner_, type_->id(), !had_delta && has_delta(), wanted, timeout);
+        return detail::acknowledge_writes(owner_, type_->id(), has_delta(), wanted, timeout);
     }
 
     /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that

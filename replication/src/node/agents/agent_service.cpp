@@ -82,6 +82,8 @@ private:
     net::task<result<acknowledgements>> acknowledge_writes(const object_type& type, bool has_own_delta,
                                                            const consistency_level& wanted,
                                                            net::nanoseconds timeout) override {
+        // The next write to this field must find no earlier delta, or it could not tell that it has one of its own.
+        detail::close_batch(&node_);
         return detail::acknowledge_writes(&node_, type.id(), has_own_delta, wanted, timeout);
     }
 

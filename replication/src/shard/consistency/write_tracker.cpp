@@ -1,6 +1,9 @@
 #include "shard/consistency/write_tracker.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include <utility>
 
 namespace phoenix::replication::detail {
 
@@ -9,7 +12,37 @@ write_mark write_tracker::mark() {
     PHOENIX_ASSERT(!delta_.has_open_batch(), "the acks of a mark cover every earlier write", number);
     delta_.request_acks();
     written_.advance(delta_.self(), number);
-    return {delta_.self(), number};
+    const write_mark made{delta_.self(), number};
+    if (next_mark_ != nullptr) {
+        *std::exchange(next_mark_, nullptr) = made;
+    }
+    return made;
+}
+
+net::task<result<acknowledgements>>
+write_tracker::acknowledge_writes(std::uint64_t type, consistency_level wanted, net::nanoseconds timeout) {
+    work_.set();
+    const std::uint64_t turn = loop_.statistics().turns;
+    if (std::exchange(last_turn_, turn) != turn || wanted.is_local()) {
+        const write_mark own = mark();
+        return until_acknowledged({own.origin, own.number, type}, wanted, timeout);
+    }
+    if (next_mark_ == nullptr) {
+        next_mark_ = std::make_shared<std::optional<write_mark>>();
+    }
+    return until_acknowledged(next_mark_, type, wanted, timeout);
+}
+
+net::task<result<acknowledgements>> write_tracker::until_acknowledged(future_mark shared, std::uint64_t type,
+                                                                      consistency_level wanted,
+                                                                      net::nanoseconds timeout) {
+    if (!*shared) {
+        co_await net::yield();
+    }
+    // No tick has come if the node does not run.
+    write_mark own = *shared ? **shared : mark();
+    own.type = type;
+    co_return co_await until_acknowledged(own, wanted, timeout);
 }
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,

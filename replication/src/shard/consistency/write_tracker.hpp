@@ -16,6 +16,8 @@
 #include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
+#include <memory>
+#include <optional>
 
 namespace phoenix::replication::detail {
 
@@ -45,6 +47,18 @@ public:
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 
+    /// Like until_acknowledged() for a new mark() of this type. But apart from the first, the calls of a turn share the
+    /// mark that the next tick makes, since a batch for each of them would multiply their bytes.
+    [[nodiscard]] net::task<result<acknowledgements>>
+    acknowledge_writes(std::uint64_t type, consistency_level wanted, net::nanoseconds timeout);
+
+    /// Must be called before the replicator's tick.
+    void before_tick() {
+        if (next_mark_ != nullptr) {
+            static_cast<void>(mark());
+        }
+    }
+
     /// Has the peers report soon that they have these batches. Unasked, a peer tells only a batch's origin at once.
     void await_reports(const batch_vector& batches);
 
@@ -60,6 +74,13 @@ public:
     void update();
 
 private:
+    using future_mark = std::shared_ptr<std::optional<write_mark>>;
+
+    [[nodiscard]] net::task<result<acknowledgements>> until_acknowledged(future_mark shared,
+                                                                         std::uint64_t type,
+                                                                         consistency_level wanted,
+                                                                         net::nanoseconds timeout);
+
     net::loop& loop_;
     replicator& delta_;
     durable_vectors& on_disk_;
@@ -67,6 +88,10 @@ private:
     net::event& work_;
     /// The last batch of each incarnation of this process.
     batch_vector written_;
+    /// Receives the result of the next mark(); null if nobody waits for that.
+    future_mark next_mark_;
+    /// The turn of the loop in which acknowledge_writes() was last called.
+    std::optional<std::uint64_t> last_turn_;
     std::uint64_t changes_seen_ = 0;
     codec::node_phase phase_seen_ = codec::node_phase::loading;
     change_signal reported_;
