@@ -90,6 +90,26 @@ BOOST_AUTO_TEST_CASE(a_large_index_grows_and_shrinks) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_reserved_index_moves_no_place_until_it_holds_more_than_expected) {
+    constexpr std::uint64_t count = 20'000;
+    detail::hash_index<std::uint64_t> index;
+    index.reserve(count);
+    const auto find = [&](std::uint64_t key) {
+        return index.find(detail::mix(key), [&](std::uint64_t each) { return each == key; });
+    };
+    const std::uint64_t* first = nullptr;
+    for (std::uint64_t key = 0; key < 2 * count; ++key) {
+        index.make_room();
+        index.insert(detail::mix(key), key);
+        first = key == 0 ? find(0) : first;
+        BOOST_TEST_REQUIRE((key >= count || find(0) == first));
+    }
+    index.reserve(4 * count);
+    for (std::uint64_t key = 0; key < 2 * count; ++key) {
+        BOOST_TEST_REQUIRE(find(key) != nullptr);
+    }
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::crdt

@@ -2,6 +2,7 @@
 
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
 
 #include "storage/file_io.hpp"
 
@@ -325,9 +326,15 @@ net::task<> allocate_segment(net::file& to, std::uint64_t bytes) {
             throw;
         }
     }
-    for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {
-        const std::size_t part = std::min<std::uint64_t>(zeros.size(), bytes - at);
-        co_await to.write_at(at, std::span(zeros).first(part));
+    for (std::uint64_t at = 0; at < bytes;) {
+        // Waking a worker thread costs more than such a write, so several writes share that.
+        constexpr std::size_t writes_together = 32;
+        std::vector<net::task<>> writes;
+        for (; at < bytes && writes.size() < writes_together; at += zeros.size()) {
+            const std::size_t part = std::min<std::uint64_t>(zeros.size(), bytes - at);
+            writes.push_back(to.write_at(at, std::span(zeros).first(part)));
+        }
+        co_await net::when_all(std::move(writes));
     }
     co_await to.sync_data();
 }

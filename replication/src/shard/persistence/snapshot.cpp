@@ -237,6 +237,7 @@ public:
             }
             target_.begin(begin);
             total_ = begin.objects;
+            objects_.reserve(total_);
             // A fallback: the exact value is in the snapshot's last frame (`behind`), which may be unreadable.
             content.covered = target_.has();
             content.latest = target_.latest();

@@ -60,6 +60,24 @@ public:
         }
     }
 
+    /// Divides an unused index into enough segments for `expected` places, so that few of them move while it fills.
+    void reserve(std::size_t expected) {
+        if (size_ > 0 || segments_.is_split() || expected <= segment_room) {
+            return;
+        }
+        const std::size_t count = std::min<std::size_t>(std::bit_ceil(expected / segment_room + 1), 1U << 16);
+        // The sizes of the segments vary by chance.
+        const std::size_t room = std::min(expected / count * 17 / 16, segment_room);
+        hash_segments<segment> divided;
+        for (std::size_t parts = 1; parts < count; parts *= 2) {
+            const std::size_t places = 2 * parts == count ? room : 0;
+            for (std::uint64_t tag = 0; tag < tags_end; tag += tags_end / parts) {
+                divided.split(static_cast<std::uint32_t>(tag), segment(places), segment(places));
+            }
+        }
+        segments_ = std::move(divided);
+    }
+
     /// Preconditions: the place is absent, and make_room() was called or a place with this hash was just erased.
     void insert(std::uint64_t hash, Index index) noexcept {
         const std::uint32_t tag = tag_of(hash);

@@ -309,6 +309,9 @@ public:
     /// The objects, for searches by index. Only the store may change them.
     [[nodiscard]] const object_table& table() const noexcept { return objects_; }
 
+    /// Prepares an empty store for this many objects.
+    void reserve(std::size_t objects) { objects_.reserve(objects); }
+
     /// One more than the highest index in use. Indices below it may be free.
     [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
 

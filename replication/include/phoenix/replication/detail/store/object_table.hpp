@@ -83,6 +83,9 @@ public:
     [[nodiscard]] std::size_t prefetch_address(std::uint64_t hash) const noexcept;
     void prefetch_object(std::size_t index, std::size_t bytes) const noexcept;
 
+    /// Prepares an empty table for this many objects.
+    void reserve(std::size_t objects) { by_name_.reserve(objects); }
+
     /// Adds an empty object. Throws errc::limit_exceeded if there are 2^31 objects already. Precondition: there is none
     /// with this type and key.
     unpacked_object& create(const object_type& type, std::string_view key);
