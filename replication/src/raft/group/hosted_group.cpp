@@ -581,15 +581,7 @@ net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::b
     own.deadline = net::later(own.began, timeout);
     begin(own);
     const scope_exit guard([this, &own] { withdraw(own); });
-    // Repeats until_ended(), which saves a coroutine for each operation.
-    if (is_pending(own)) {
-        net::event_timer timer(context_.loop, own.done);
-        timer.set(own.deadline);
-        co_await own.done.wait();
-    } else if (invites_retry(own)) {
-        co_await net::next_turn();
-    }
-    co_return take_result(own);
+    co_return co_await until_ended(own);
 }
 
 void hosted_group::begin(waiting_operation& own) {
