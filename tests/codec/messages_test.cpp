@@ -290,21 +290,40 @@ BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame) {
                   [] { (void)encode(cache_reply{.lease = std::chrono::nanoseconds(-1)}); });
 }
 
-BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
-    const channel_address address{1, 2, 3, 4};
-    const frame inner = encode(ack_request{});
-    const frame wrapped = encode_envelope(address, std::vector{inner, inner});
-    BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
-    const keyspace_envelope opened = read_envelope(wrapped.payload());
-    BOOST_TEST((opened.address == address));
-    BOOST_TEST(wrapped.payload().size() <= opened.frames.size() + keyspace_envelope::table_bytes);
-    BOOST_TEST((opened.frames.data() - wrapped.payload().data()) % 8 == 0);
-    BOOST_TEST(opened.frames.size() == 2 * inner.bytes().size());
-    BOOST_TEST(std::ranges::equal(opened.frames.last(inner.bytes().size()), inner.bytes()));
+BOOST_AUTO_TEST_CASE(one_envelope_carries_the_frames_of_all_channels_in_one_lane) {
+    const channel_address first{1, 2, 3, 4};
+    const channel_address second{1, 5, 6, 7};
+    const frame bulk = encode(ack_request{});
+    const frame control = encode(sync_request{1});
+    const std::vector<frame> wrapped = encode_envelopes(
+        std::vector<addressed_frame>{{first, bulk}, {first, bulk}, {second, control}, {second, bulk}}, 1024);
+    BOOST_TEST_REQUIRE(wrapped.size() == 2U);
+    BOOST_TEST((wrapped[0].on() == lane::control && wrapped[1].on() == lane::bulk));
+    BOOST_TEST(wrapped[0].payload().size() <= control.payload().size() + envelope_overhead_bytes);
+    BOOST_TEST(wrapped[1].has_correct_checksum());
+    const std::vector<channel_frames> opened = read_envelope(wrapped[1].payload());
+    BOOST_TEST_REQUIRE(opened.size() == 2U);
+    BOOST_TEST((opened[0].address == first && opened[1].address == second));
+    BOOST_TEST((opened[0].frames.data() - wrapped[1].payload().data()) % 8 == 0);
+    BOOST_TEST(opened[0].frames.size() == 2 * bulk.bytes().size());
+    BOOST_TEST(std::ranges::equal(opened[1].frames, bulk.bytes()));
 
-    (void)refusal(errc::malformed_message, [&] { (void)read_envelope(wrapped.payload().first(40)); });
+    const std::vector<addressed_frame> many(100, {first, bulk});
+    std::size_t carried = 0;
+    for (const frame& each : encode_envelopes(many, 1024, {.frame_bytes_max = 1024})) {
+        carried += read_envelope(each.payload()).at(0).frames.size();
+    }
+    BOOST_TEST(carried == many.size() * bulk.bytes().size());
     (void)refusal(errc::limit_exceeded,
-                  [&] { (void)encode_envelope(address, std::vector(40, inner), {.frame_bytes_max = 1024}); });
+                  [&] { (void)encode_envelopes(many, 4096, {.frame_bytes_max = 1024}); });
+    (void)refusal(errc::malformed_message, [&] { (void)read_envelope(wrapped[1].payload().first(40)); });
+    // The size of the second channel's frames follows its last offer.
+    for (const int change : {-8, 1, 8}) {
+        std::vector<std::byte> altered(wrapped[1].payload().begin(), wrapped[1].payload().end());
+        std::byte& size = *std::ranges::search(altered, std::as_bytes(std::span(&second, 1))).end();
+        size = static_cast<std::byte>(std::to_integer<int>(size) + change);
+        (void)refusal(errc::malformed_message, [&] { (void)read_envelope(altered); });
+    }
     (void)refusal(errc::malformed_message, [] { (void)encode(keyspace_copies{1, 4, 3, 1, {{.shard = 4}}}); });
     (void)encode(keyspace_copies{1, 1, 1, 1, std::vector<announced_copy>(keyspace_copies::page_size)},
                  {.frame_bytes_max = 1024});

@@ -153,23 +153,23 @@ private:
     }
 
     [[nodiscard]] codec::frame alter_envelope(const codec::frame& frame) {
-        const codec::keyspace_envelope envelope = codec::read_envelope(frame.payload());
-        codec::channel_address address = envelope.address;
-        std::vector<codec::frame> inner;
-        codec::frame_reader(codec::limits{}).feed(envelope.frames, [&](const codec::received_frame& each) {
-            inner.push_back(each.share());
-        });
+        std::vector<codec::addressed_frame> inner;
+        for (const codec::channel_frames& part : codec::read_envelope(frame.payload())) {
+            codec::frame_reader(codec::limits{}).feed(part.frames, [&](const codec::received_frame& each) {
+                inner.push_back({part.address, each.share()});
+            });
+        }
+        auto& [address, chosen] = inner[bugs_.random(inner.size())];
         // Most envelopes pass unchanged, so that they do not use up the bugs of the frames inside.
         if (bugs_.random(4) == 0) {
-            codec::frame& chosen = inner[bugs_.random(inner.size())];
             chosen = maybe_alter(chosen);
         } else if (bugs_.strikes(frame.kind())) {
             const std::array fields{&address.keyspace, &address.shard, &address.sender_offer,
                                     &address.receiver_offer};
-            std::uint64_t& chosen = *fields[bugs_.random(fields.size())];
-            chosen = bugs_.alter(frame.kind(), "address", chosen, sizeof chosen);
+            std::uint64_t& field = *fields[bugs_.random(fields.size())];
+            field = bugs_.alter(frame.kind(), "address", field, sizeof field);
         }
-        return codec::encode_envelope(address, inner);
+        return codec::encode_envelopes(inner, SIZE_MAX).front();
     }
 
     [[nodiscard]] codec::frame maybe_pack(const codec::frame& frame) {

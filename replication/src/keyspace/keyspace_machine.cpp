@@ -223,15 +223,14 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
     }
 }
 
-void keyspace_machine::receive(net::monotonic_time now, link_id link,
-                               const codec::keyspace_envelope& envelope) {
-    if (envelope.address.shard >= slots_.size()) {
-        throw_error(errc::protocol_violation, fmt::format("expected a shard below {}, found {}",
-                                                          slots_.size(), envelope.address.shard));
+void keyspace_machine::receive(net::monotonic_time now, link_id link, const codec::channel_frames& part) {
+    if (part.address.shard >= slots_.size()) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a shard below {}, found {}", slots_.size(), part.address.shard));
     }
-    const auto shard = static_cast<std::uint32_t>(envelope.address.shard);
+    const auto shard = static_cast<std::uint32_t>(part.address.shard);
     wake(shard);
-    slots_[shard].shard.receive(now, link, envelope);
+    slots_[shard].shard.receive(now, link, part);
 }
 
 void keyspace_machine::accept(net::monotonic_time now, const rpc_call& call,

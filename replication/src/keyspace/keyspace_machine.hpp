@@ -39,7 +39,7 @@ public:
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::keyspace_copies& message);
-    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
+    void receive(net::monotonic_time now, link_id link, const codec::channel_frames& part);
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
     /// See request_server::call(). `request` must outlive the task.

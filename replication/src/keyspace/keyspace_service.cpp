@@ -103,6 +103,21 @@ struct keyspace_service::parts {
         }
     }
 
+    void send_envelopes(protocol_output& out) {
+        const delta_options& node = shared.node.shard.delta;
+        for (const auto& [link, frames] : std::exchange(shared.shard_frames, {})) {
+            try {
+                for (codec::frame& each :
+                     codec::encode_envelopes(frames, node.filled().frame_bytes_max, node.frames)) {
+                    out.send(link, std::move(each));
+                }
+            } catch (const std::exception& e) {
+                // Frames may be missing from any channel now.
+                out.fail(link, e.what());
+            }
+        }
+    }
+
     [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
         all->tasks = &children;
         all->shared.is_running = true;
@@ -273,6 +288,7 @@ void keyspace_service::link_down(net::monotonic_time now, link_id link) noexcept
     }
     parts_->end_inspection(link);
     parts_->shared.bodies.link_down(link);
+    parts_->shared.shard_frames.erase(link);
     parts_->shared.links.erase(link);
 }
 
@@ -285,8 +301,9 @@ void keyspace_service::receive(net::monotonic_time now, link_id link, const code
             space->receive(now, link, message);
         }
     } else {
-        const codec::keyspace_envelope envelope = codec::read_envelope(frame.payload(), bounds);
-        parts_->announced(envelope.address.keyspace).receive(now, link, envelope);
+        for (const codec::channel_frames& part : codec::read_envelope(frame.payload(), bounds)) {
+            parts_->announced(part.address.keyspace).receive(now, link, part);
+        }
     }
 }
 
@@ -301,6 +318,7 @@ void keyspace_service::tick(net::monotonic_time now, protocol_output& out) {
     }
     // The announcements are in `out` already. They must precede the shards' frames: a peer interprets each report by
     // the role that this node has announced last.
+    parts_->send_envelopes(out);
     out.take_from(shared.out);
 }
 

@@ -74,6 +74,8 @@ struct service_state {
     // --- Output, which the next tick passes on.
 
     protocol_output out;
+    /// The frames of all shards for each link, which share envelopes.
+    std::map<link_id, std::vector<codec::addressed_frame>> shard_frames;
     std::uint64_t last_offer = 0;
 };
 

@@ -13,7 +13,7 @@
 
 namespace phoenix::replication::detail {
 
-static_assert(outer_frame_overhead >= codec::keyspace_envelope::overhead_bytes);
+static_assert(outer_frame_overhead >= codec::envelope_overhead_bytes);
 static_assert(outer_frame_overhead >= shard_inspection::overhead_bytes);
 
 shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
@@ -120,13 +120,12 @@ void shard_copy::close_channel(net::monotonic_time now, link_id link) noexcept {
     }
 }
 
-void shard_copy::receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope) {
+void shard_copy::receive(net::monotonic_time now, link_id link, const codec::channel_frames& part) {
     codec::frame_reader reader(data_.delta().options().frames);
-    reader.feed(envelope.frames, [&](const codec::received_frame& frame) {
+    reader.feed(part.frames, [&](const codec::received_frame& frame) {
         const auto found = channels_.find(link);
-        if (found == channels_.end() ||
-            found->second.address.sender_offer != envelope.address.receiver_offer ||
-            found->second.address.receiver_offer != envelope.address.sender_offer) {
+        if (found == channels_.end() || found->second.address.sender_offer != part.address.receiver_offer ||
+            found->second.address.receiver_offer != part.address.sender_offer) {
             return;
         }
         const channel from = found->second;
@@ -238,7 +237,11 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
         tick_protocols(now, produced);
         answer_inspectors(produced);
         for (const auto& [link, each] : channels_) {
-            send_in_envelopes(link, each, produced);
+            for (protocol_output::outgoing& sent : produced.frames) {
+                if (sent.link == each.id) {
+                    space_.shared.shard_frames[link].push_back({each.address, std::move(sent.frame)});
+                }
+            }
             if (const auto failed =
                     std::ranges::find(produced.failed, each.id, &protocol_output::failed_link::link);
                 failed != produced.failed.end()) {
@@ -270,41 +273,13 @@ void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produc
     protocol_output own;
     for (protocol* const each : protocols_) {
         each->tick(now, own);
-        if (own.frames.empty() && own.failed.empty() && own.records.empty()) {
+        if (own.empty()) {
             continue;
         }
         for (const protocol_output::outgoing& sent : own.frames) {
             exchange_.send_withheld(sent.link, produced);
         }
         produced.take_from(own);
-    }
-}
-
-void shard_copy::send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const {
-    const delta_options& node = space_.shared.node.shard.delta;
-    const std::size_t filled = node.filled().frame_bytes_max;
-    std::vector<codec::frame> frames;
-    std::size_t bytes = codec::keyspace_envelope::table_bytes;
-    const auto flush = [&] {
-        if (!frames.empty()) {
-            space_.shared.out.send(link, codec::encode_envelope(to.address, frames, node.frames));
-        }
-        frames.clear();
-        bytes = codec::keyspace_envelope::table_bytes;
-    };
-    // The control lane goes first, since bulk frames must never overtake control frames.
-    for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {
-        for (const protocol_output::outgoing& each : produced.frames) {
-            if (each.link != to.id || each.frame.on() != lane) {
-                continue;
-            }
-            if (bytes + each.frame.bytes().size() > filled) {
-                flush();
-            }
-            bytes += each.frame.bytes().size();
-            frames.push_back(each.frame);
-        }
-        flush();
     }
 }
 

@@ -26,7 +26,7 @@ public:
     struct channel {
         /// The id under which the shard knows the channel.
         link_id id;
-        /// The address of outgoing envelopes.
+        /// The address of outgoing frames.
         codec::channel_address address;
         crdt::replica_id peer;
     };
@@ -46,8 +46,8 @@ public:
                       std::uint64_t incarnation);
     /// Does nothing if the link has no channel.
     void close_channel(net::monotonic_time now, link_id link) noexcept;
-    /// Handles the frames of an envelope, unless their channel has closed. Throws if the peer has violated the protocol.
-    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
+    /// Handles frames from an envelope, unless their channel has closed. Throws if the peer has violated the protocol.
+    void receive(net::monotonic_time now, link_id link, const codec::channel_frames& part);
 
     [[nodiscard]] const std::map<link_id, channel>& channels() const noexcept { return channels_; }
 
@@ -99,7 +99,6 @@ private:
     /// Lets the companion remove expired data. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time sweep(net::monotonic_time now);
     void tick_protocols(net::monotonic_time now, protocol_output& produced);
-    void send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const;
     void answer_inspectors(const protocol_output& produced);
 
     keyspace_state& space_;

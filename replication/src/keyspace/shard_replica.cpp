@@ -166,15 +166,15 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     }
 }
 
-void shard_replica::receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope) {
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::channel_frames& part) {
     if (copy_ == nullptr) {
         return;
     }
     if (find_source() != nullptr) {
-        count_moved(now, envelope.frames.size());
+        count_moved(now, part.frames.size());
     }
     const bool was_incomplete = copy_->is_incomplete();
-    copy_->receive(now, link, envelope);
+    copy_->receive(now, link, part);
     if (copy_->is_incomplete() && !was_incomplete) {
         log(net::log_level::error, "shard_incomplete",
             "this node cannot hold the shard, since it lacks a type or has too low limits: restart it with "

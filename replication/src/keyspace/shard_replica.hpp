@@ -46,7 +46,7 @@ public:
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::announced_copy& theirs);
-    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
+    void receive(net::monotonic_time now, link_id link, const codec::channel_frames& part);
 
     /// Takes a copy from the node's disk. Call it before the first tick.
     void restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed);

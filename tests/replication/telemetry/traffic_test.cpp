@@ -287,9 +287,10 @@ BOOST_AUTO_TEST_CASE(the_objects_and_writes_of_clients_are_decoded) {
 }
 
 BOOST_AUTO_TEST_CASE(frames_inside_an_envelope_are_redacted_filtered_and_printed) {
-    const std::vector inner{codec::encode(codec::object_offer{.names = {123456}}),
-                            batch_with("basket", delta_adding("tea"))};
-    const codec::frame envelope = codec::encode_envelope({1, 2, 3, 4}, inner);
+    const std::vector<codec::addressed_frame> inner{
+        {{1, 2, 3, 4}, codec::encode(codec::object_offer{.names = {123456}})},
+        {{1, 5, 6, 7}, batch_with("basket", delta_adding("tea"))}};
+    const codec::frame envelope = codec::encode_envelopes(inner, 4096).at(0);
     BOOST_TEST(shows(set_printer().print(envelope), "names=[123456]"));
     BOOST_TEST(shows(set_printer().print(codec::redact(envelope)), "names=[0]"));
     const std::string output = set_printer({.kinds = {frame_kind::batch}}).print(codec::redact(envelope));
