@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <exception>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -23,7 +24,7 @@ net::task<result<acknowledgements>>
 write_tracker::acknowledge_writes(std::uint64_t type, consistency_level wanted, net::nanoseconds timeout) {
     work_.set();
     const std::uint64_t turn = loop_.statistics().turns;
-    if (std::exchange(last_turn_, turn) != turn || wanted.is_local()) {
+    if (std::exchange(last_turn_, turn) != turn || wanted.is_local() || !delta_.has_open_batch()) {
         const write_mark own = mark();
         return until_acknowledged({own.origin, own.number, type}, wanted, timeout);
     }
@@ -39,10 +40,20 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(future_mar
     if (!*shared) {
         co_await net::yield();
     }
-    // No tick has come if the node does not run.
+    // There is still no mark if the node does not run, or if the batch could not be closed.
     write_mark own = *shared ? **shared : mark();
     own.type = type;
     co_return co_await until_acknowledged(own, wanted, timeout);
+}
+
+void write_tracker::before_tick() noexcept {
+    if (next_mark_ != nullptr) {
+        try {
+            static_cast<void>(mark());
+        } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
+            // The waiting writers try again, and get the error if it persists.
+        }
+    }
 }
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,

@@ -48,16 +48,13 @@ public:
     }
 
     /// Like until_acknowledged() for a new mark() of this type. But apart from the first, the calls of a turn share the
-    /// mark that the next tick makes, since a batch for each of them would multiply their bytes.
+    /// mark that the next tick makes, since a batch for each of them would multiply their bytes. So they also wait for the
+    /// later writes of that turn.
     [[nodiscard]] net::task<result<acknowledgements>>
     acknowledge_writes(std::uint64_t type, consistency_level wanted, net::nanoseconds timeout);
 
     /// Must be called before the replicator's tick.
-    void before_tick() {
-        if (next_mark_ != nullptr) {
-            static_cast<void>(mark());
-        }
-    }
+    void before_tick() noexcept;
 
     /// Has the peers report soon that they have these batches. Unasked, a peer tells only a batch's origin at once.
     void await_reports(const batch_vector& batches);

@@ -215,9 +215,9 @@ namespace {
 class snapshot_reader {
 public:
     snapshot_reader(object_store& objects, format_catalog& formats, std::string directory,
-                    const codec::limits& limits, std::uint64_t id, crdt::buffer_allocator* buffers)
+                    const codec::limits& limits, const snapshot_head& head, crdt::buffer_allocator* buffers)
         : objects_(objects), formats_(formats), directory_(std::move(directory)), limits_(limits),
-          buffers_(buffers), target_(id, link_id{}, {}) {}
+          buffers_(buffers), raw_bytes_(head.raw_bytes), target_(head.id, link_id{}, {}) {}
 
     void take(const codec::received_frame& frame) {
         switch (frame.kind()) {
@@ -237,7 +237,8 @@ public:
             }
             target_.begin(begin);
             total_ = begin.objects;
-            objects_.reserve(total_);
+            // A wrong count must not cost more memory than the snapshot, in which an object has at least 8 bytes.
+            objects_.reserve(std::min(total_, raw_bytes_ / 8));
             // A fallback: the exact value is in the snapshot's last frame (`behind`), which may be unreadable.
             content.covered = target_.has();
             content.latest = target_.latest();
@@ -360,6 +361,7 @@ private:
     const std::string directory_;
     const codec::limits& limits_;
     crdt::buffer_allocator* buffers_;
+    std::uint64_t raw_bytes_;
     transfer_target target_;
     /// The store into which `target_` joins: first the node's own, and then that of each interval.
     object_store* destination_ = &objects_;
@@ -404,7 +406,7 @@ net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, 
     const codec::limits limits = any_limits();
     net::loop& here = co_await net::this_loop();
     net::monotonic_time next_report = net::later(here.now(), between_reports);
-    snapshot_reader reader(objects, formats, directory_of(path), limits, head.id, buffers);
+    snapshot_reader reader(objects, formats, directory_of(path), limits, head, buffers);
     const frame_visitor visit = [&](const codec::received_frame& frame) {
         reader.take(frame);
         objects.pack(here.now());
