@@ -317,10 +317,11 @@ BOOST_AUTO_TEST_CASE(one_envelope_carries_the_frames_of_all_channels_in_one_lane
     (void)refusal(errc::limit_exceeded,
                   [&] { (void)encode_envelopes(many, 4096, {.frame_bytes_max = 1024}); });
     (void)refusal(errc::malformed_message, [&] { (void)read_envelope(wrapped[1].payload().first(40)); });
-    // The size of the second channel's frames follows its last offer.
+    // The size of the second channel's frames follows its offers and its shard.
+    const std::array<std::uint32_t, 5> before_size{6, 0, 7, 0, 5};
     for (const int change : {-8, 1, 8}) {
         std::vector<std::byte> altered(wrapped[1].payload().begin(), wrapped[1].payload().end());
-        std::byte& size = *std::ranges::search(altered, std::as_bytes(std::span(&second, 1))).end();
+        std::byte& size = *std::ranges::search(altered, std::as_bytes(std::span(before_size))).end();
         size = static_cast<std::byte>(std::to_integer<int>(size) + change);
         (void)refusal(errc::malformed_message, [&] { (void)read_envelope(altered); });
     }

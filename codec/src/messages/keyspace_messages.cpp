@@ -14,12 +14,19 @@ namespace {
 
 /// Has the layout of wire::ChannelFrames.
 struct channel_row {
-    channel_address address;
-    std::uint64_t bytes = 0;
+    [[nodiscard]] channel_address address() const noexcept {
+        return {keyspace, shard, sender_offer, receiver_offer};
+    }
+
+    std::uint64_t keyspace = 0;
+    std::uint64_t sender_offer = 0;
+    std::uint64_t receiver_offer = 0;
+    std::uint32_t shard = 0;
+    std::uint32_t bytes = 0;
 };
 
 /// An upper bound for the size of an envelope's payload without its rows and frames.
-constexpr std::size_t envelope_table_bytes = 48;
+constexpr std::size_t envelope_table_bytes = 56;
 static_assert(envelope_overhead_bytes == envelope_table_bytes + sizeof(channel_row) + frame_bytes(1));
 
 /// The content of an envelope that is being filled.
@@ -34,11 +41,12 @@ public:
     }
 
     void add(const addressed_frame& added) {
-        if (rows_.empty() || rows_.back().address != added.address) {
-            rows_.push_back({added.address});
+        if (const channel_address& to = added.address; rows_.empty() || rows_.back().address() != to) {
+            rows_.push_back(
+                {to.keyspace, to.sender_offer, to.receiver_offer, static_cast<std::uint32_t>(to.shard)});
         }
         frames_.push_back(added.frame.bytes());
-        rows_.back().bytes += frames_.back().size();
+        rows_.back().bytes += static_cast<std::uint32_t>(frames_.back().size());
         length_ += frames_.back().size();
     }
 
@@ -102,7 +110,7 @@ std::vector<channel_frames> read_envelope(std::span<const std::byte> payload, co
         if (each.bytes < frame_header::size || each.bytes % 8 != 0 || each.bytes > rest.size()) {
             refuse("keyspace_frames.channels", "the size of whole frames within `frames`", each.bytes);
         }
-        parts.push_back({each.address, rest.first(each.bytes)});
+        parts.push_back({each.address(), rest.first(each.bytes)});
         rest = rest.subspan(each.bytes);
     }
     if (!rest.empty()) {

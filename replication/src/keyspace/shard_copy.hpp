@@ -1,8 +1,8 @@
 // One node's copy of a placed shard: a `shard`, the list of the nodes that may have a copy, and the channels to them.
 //
 // The copies of a shard form a small cluster, whose links are channels. Each side announces an offer, a number that it
-// never reuses, for as long as it wants a channel. A channel is open while both offers stay the same. Every envelope
-// names both offers, so frames of an earlier channel are recognized and skipped. The shard therefore sees each channel
+// never reuses, for as long as it wants a channel. A channel is open while both offers stay the same. Each frame comes
+// with both offers, so frames of an earlier channel are recognized and skipped. The shard therefore sees each channel
 // as a new link that loses and reorders nothing. Use a copy only on the loop's thread.
 #pragma once
 
