@@ -408,4 +408,16 @@ void resettable_counter_store::editor::apply(const operation& what) {
         what);
 }
 
+resettable_counter resettable_counter::increment(const replica_id& here, std::int64_t amount) {
+    return mutate(here, [&](auto&& counter) { counter.increment(amount); });
+}
+
+resettable_counter resettable_counter::decrement(const replica_id& here, std::int64_t amount) {
+    return mutate(here, [&](auto&& counter) { counter.decrement(amount); });
+}
+
+resettable_counter resettable_counter::reset(const replica_id& here) {
+    return mutate(here, [](auto&& counter) { counter.reset(); });
+}
+
 } // namespace phoenix::crdt

@@ -1,6 +1,6 @@
 // phoenix-peer: a node that serves stock Redis clients.
 #include <phoenix/config.hpp>
-#include <phoenix/crdt/hash_seed.hpp>
+#include <phoenix/crdt/strings.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>

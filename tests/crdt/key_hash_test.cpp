@@ -1,6 +1,5 @@
 // An attacker who chooses the texts must not be able to make the hashes of many texts collide.
 #include <phoenix/crdt/detail/key_hash.hpp>
-#include <phoenix/crdt/hash_seed.hpp>
 #include <phoenix/crdt/strings.hpp>
 
 #include <boost/test/unit_test.hpp>

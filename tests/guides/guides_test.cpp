@@ -4,6 +4,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/record.hpp>
+#include <phoenix/crdt/resettable.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/offload.hpp>
@@ -20,6 +21,8 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_thread.hpp>
+
+#include "summaries.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -280,6 +283,33 @@ net::task<> use_own_types(node& node) {
     BOOST_TEST(office->get_or({}).floor == 4);
     BOOST_TEST(news.read()->likes.value() == 3);
     BOOST_TEST(default_name<value<address>>() == "value<address>");
+}
+
+using summaries::hyperloglog;
+using summaries::top_ten;
+
+net::task<> use_lattices(node& node) {
+    co_await node.caught_up();
+    auto scores = node.open<map<std::string, counter>>("scores");
+    scores.update([](auto map) { map.update("ann", [](auto score) { score.increment(); }); });
+
+    auto best = node.open<crdt::resettable<top_ten>>("best");
+    best.update([](auto top) { top.join(top_ten::of("ann", 70)); });
+    best.expire_after(24h);
+
+    auto visitors = node.open<map<std::string, crdt::resettable<hyperloglog>>>("visitors");
+    for (int count = 0; count < 3000; ++count) {
+        const std::string visitor = std::to_string(count);
+        visitors.update([&](auto pages) {
+            pages.update("/tea", [&](auto seen) { seen.join(hyperloglog::of(visitor)); });
+        });
+    }
+    co_await settle();
+    const std::int64_t points = scores->find("ann")->value(); // find() returns null if the key is absent
+    const int record = best->value().scores.at("ann");
+    const double distinct = visitors->find("/tea")->value().estimate();
+    BOOST_TEST((points == 3 && record == 70));
+    BOOST_TEST(distinct == 3000.0, boost::test_tools::tolerance(0.1));
 }
 
 /// Hands out consecutive numbers. A command is the count to reserve, and its reply is the first number.
@@ -602,6 +632,32 @@ BOOST_AUTO_TEST_CASE(each_node_gets_the_lock_and_releases_it) {
 
 BOOST_AUTO_TEST_CASE(structs_and_records_are_replicated) {
     on_three_nodes(use_own_types);
+}
+
+BOOST_AUTO_TEST_CASE(lattices_expire_and_are_values_of_maps) {
+    on_three_nodes(use_lattices);
+}
+
+BOOST_AUTO_TEST_CASE(views_follow_the_writes_and_removals_of_lattices) {
+    using best = crdt::resettable<top_ten>;
+    using pages = map<std::string, crdt::resettable<hyperloglog>>;
+    node_thread thread(lone_options());
+    const view<best> top = thread.view_of<best>("best");
+    const view<pages> visitors = thread.view_of<pages>("visitors");
+    for (int score = 0; score < 50; ++score) {
+        const auto play = [score](auto all) {
+            all.join(top_ten::of(std::to_string(score), score));
+        };
+        BOOST_TEST(thread.update<best>("best", play).is_ok());
+    }
+    const auto visit = [](auto all) {
+        all.update("/tea", [](auto seen) { seen.join(hyperloglog::of("ann")); });
+    };
+    BOOST_TEST((thread.update<pages>("visitors", visit) && thread.flush()));
+    BOOST_TEST(top->value().scores.begin()->second == 40);
+    BOOST_TEST(visitors->find("/tea")->value().ranks.size() == 1U);
+    BOOST_TEST((thread.remove<best>("best") && thread.remove<pages>("visitors") && thread.flush()));
+    BOOST_TEST((top->value().scores.empty() && visitors->empty()));
 }
 
 BOOST_AUTO_TEST_CASE(a_state_machine_reserves_numbers) {

@@ -18,7 +18,7 @@ import tree
 FRONT_PAGE_WORDS_MAX = 700
 # The sources that pages may quote. The examples are run from tests/peers and tests/simulation.
 QUOTABLE = re.compile(
-    r"tests/(guides|peers/apps)/.*\.cpp"
+    r"tests/(guides|peers/apps)/.*\.[ch]pp"
     r"|examples/basics/(agent|all-cores|custom-state|discover|echo|embed-node|hits|http/http-service|presence|rpc|session-store"
     r"|simulate-mine|trace-write)\.cpp")
 NOT_COMPILED = "// Not compiled"

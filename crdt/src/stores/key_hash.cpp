@@ -1,6 +1,6 @@
 #include <phoenix/crdt/detail/key_hash.hpp>
 
-#include <phoenix/crdt/hash_seed.hpp>
+#include <phoenix/crdt/strings.hpp>
 
 // Inlined, because a call into the xxHash library would cost as much as hashing a short key.
 #define XXH_INLINE_ALL

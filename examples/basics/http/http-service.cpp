@@ -4,7 +4,7 @@
 // Then:
 //   curl -X PUT -d on localhost:8081/flags/polite
 //   curl localhost:8082/hello/ann                      # ten times a minute, on both ports together
-#include <phoenix/crdt/hash_seed.hpp>
+#include <phoenix/crdt/strings.hpp>
 #include <phoenix/replication/node_thread.hpp>
 
 #include <csignal>

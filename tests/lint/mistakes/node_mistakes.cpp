@@ -1,6 +1,7 @@
 // Typical mistakes with objects and threads. This file must not compile: it must produce exactly the errors quoted after
 // `says:`. A compiler reports a failed assertion once for each type, so similar mistakes use different types.
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/resettable.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node_thread.hpp>
@@ -55,8 +56,10 @@ int wrong_contents(node& here) {
     here.open<map<without_hash, int>>("e").update([](auto map) { map.put(without_hash{1}, 2); });
     // says: a value, element or key must be copyable, and needs a default constructor
     here.open<value<without_default>>("f").update([](auto value) { value.set(without_default(1)); });
-    // says: a map or value would replace this CRDT as a whole, and lose concurrent changes: use crdt::or_map
-    here.open<map<std::string, counter>>("g").update([](auto map) { map.put("tea", counter()); });
+    // says: a map cannot merge this CRDT: use counter, set, map, append_log or crdt::resettable<T>
+    here.open<map<std::string, crdt::pn_counter>>("g").update([](auto map) { map.put("tea", {}); });
+    // says: a value would replace this CRDT as a whole, and lose concurrent changes: open the CRDT itself
+    here.open<value<counter>>("h").update([](auto value) { value.set(counter()); });
     return prices->find("tea")->x;
 }
 
@@ -65,6 +68,15 @@ void habits_of_plain_containers(node& here) {
     here.open<counter>("hits")->increment();
     // says: a map has no []: use put(key, value)
     here.open<map<std::string, int>>("stock").update([](auto map) { map["tea"] = 1; });
+}
+
+void wrong_nesting(map<std::string, counter>::timed_editor scores) {
+    // says: a map of CRDTs has no put(): use update(key, function)
+    scores.put("ann", counter());
+    // says: a concurrent write would bring back the removed total of this counter: use counter
+    const crdt::resettable<crdt::pn_counter> total;
+    // says: resettable expects a lattice without removals of its own: use crdt::expiring
+    const crdt::resettable<crdt::or_set<int>> numbers;
 }
 
 // --- The types of objects.

@@ -16,6 +16,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/detail/log_store.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
@@ -192,6 +193,7 @@ public:
     static constexpr bool keeps_values = true;
 
     using value_type = Entry;
+    using nested_store = detail::log_store<Entry>;
 
     class editor : public detail::state_editor<append_log> {
     public:

@@ -9,6 +9,7 @@
 // - A function depends only on its argument.
 // - Different keys or set elements stay different. A collision is detected only if one state has both keys.
 // - The values of a max_register or min_register keep their order.
+// - A function for the lattice of a resettable preserves joins.
 // - No replica uses one timestamp for two values in an lww_map or lww_register.
 //
 // The fields of records and composites are matched by the names in fields(), so a renamed member keeps its name there.
@@ -44,6 +45,10 @@ template <map_key Key, register_value Value, lww_bias Bias>
 class lww_map;
 template <std::semiregular Struct>
 class record;
+template <delta_crdt Lattice>
+class resettable;
+template <delta_crdt Lattice>
+class resettable_store;
 template <map_key Element>
 class two_phase_set;
 template <class Fields>
@@ -51,6 +56,8 @@ class composite_store;
 
 namespace detail {
 
+template <class Entry>
+class log_store;
 template <class Derived, class Value>
 class sequence_state;
 
@@ -259,6 +266,22 @@ private:
         for (const auto& [position, entry] : from.entries_) {
             to.entries_.assign(position, make<value_slot<To>>(entry));
         }
+    }
+
+    template <class To, class From>
+    void fill(log_store<To>& to, const log_store<From>& from) const {
+        assign(to.inner_, from.inner_);
+        to.order_ = from.order_;
+    }
+
+    template <class To, class From>
+    void fill(resettable_store<To>& to, const resettable_store<From>& from) const {
+        for (const auto& each : from.inner_) {
+            std::string key = to.key_of(from.rank_of(each.key), make<To>(from.delta_of(each.key)));
+            expect_distinct(!to.inner_.contains(key), key);
+            to.inner_.add(std::move(key), decltype(each.store)(each.store));
+        }
+        to.rebuild();
     }
 
     template <class To, class ToSlot, class From, class FromSlot>

@@ -177,17 +177,9 @@ class resettable_counter : public causal<resettable_counter, resettable_counter_
 public:
     using operations = resettable_counter_store::operations;
 
-    resettable_counter increment(const replica_id& here, std::int64_t amount = 1) {
-        return mutate(here, [&](auto&& counter) { counter.increment(amount); });
-    }
-
-    resettable_counter decrement(const replica_id& here, std::int64_t amount = 1) {
-        return mutate(here, [&](auto&& counter) { counter.decrement(amount); });
-    }
-
-    resettable_counter reset(const replica_id& here) {
-        return mutate(here, [](auto&& counter) { counter.reset(); });
-    }
+    resettable_counter increment(const replica_id& here, std::int64_t amount = 1);
+    resettable_counter decrement(const replica_id& here, std::int64_t amount = 1);
+    resettable_counter reset(const replica_id& here);
 
     [[nodiscard]] std::int64_t value() const noexcept { return store().value(); }
 };

@@ -1,4 +1,4 @@
-// Strings that take less memory than std::string in large maps and sets.
+// Strings that take less memory than std::string in large maps and sets, and the seed for hashes of strings.
 //
 //   or_set<short_string> members;
 //   members.edit(here, delta, [](auto&& set) { set.add("element:000000012345"); });
@@ -17,11 +17,24 @@
 #include <array>
 #include <compare>
 #include <cstddef>
+#include <cstdint>
 #include <cstring>
 #include <functional>
 #include <string_view>
 
 namespace phoenix::crdt {
+
+/// Sets the process-wide secret seed for hashes of strings. Call it before other threads hash strings, and before any
+/// container holds a string:
+///
+///   std::uint64_t seed = 0;    // at the start of the program, if keys come from untrusted clients
+///   loop.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
+///   phoenix::crdt::seed_hashes(seed);
+///
+/// Sets, maps and object stores look up strings by hash. A client that can predict the hashes can send thousands of
+/// colliding strings, which must then all be compared with each other. In one measurement, 20,000 such keys kept a node
+/// busy for half a minute. Without a seed, as in the simulator, hashes are the same in every run.
+void seed_hashes(std::uint64_t seed) noexcept;
 
 // --- Short strings.
 

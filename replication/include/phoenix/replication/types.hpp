@@ -7,6 +7,8 @@
 //   prices.update([](auto map) { map.put("tea", 3); });
 //   for (const auto& [name, price] : *prices) { ... }
 //   prices.expire_after(std::chrono::hours(1));
+//   auto scores = node.open<map<std::string, counter>>("scores");
+//   scores.update([](auto map) { map.update("ann", [](auto score) { score.increment(); }); });
 //
 // Objects of these types can be removed and can expire (object.hpp). An object that becomes empty counts as removed,
 // and its next write starts it without a deadline. Removed data and restarts of nodes leave nothing behind once all
@@ -24,6 +26,7 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/detail/advice.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/type_registry.hpp>
@@ -31,6 +34,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 namespace phoenix::replication {
@@ -39,6 +43,65 @@ namespace detail {
 
 template <class Value>
 using register_store = crdt::causal_register_store<valid_value<Value>>;
+
+/// The way in which a map holds, shows and edits its values. A plain value lies in a register.
+template <class Value>
+struct mapped {
+    using store = register_store<Value>;
+    using reference = const Value&;
+    using pointer = const Value*;
+
+    [[nodiscard]] static reference show(const typename store::view& entry) { return *entry.value(); }
+
+    [[nodiscard]] static pointer point(const typename store::view& entry) { return entry.value(); }
+
+    template <class Editor, class Edit>
+    static void update(Editor entry, Edit&& edit, crdt::timestamp time) {
+        entry.update(std::forward<Edit>(edit), time);
+    }
+};
+
+/// A CRDT is read through its store, or through its `view` if the store needs the map's context.
+template <class Value>
+struct nested_reads : crdt::detail::seen<typename Value::nested_store> {};
+
+template <class Value>
+    requires requires { typename Value::view; }
+struct nested_reads<Value> {
+    using type = typename Value::view;
+    using pointer = crdt::view_pointer<type>;
+};
+
+template <nestable Value>
+struct mapped<Value> {
+    using store = typename Value::nested_store;
+    using reference = typename nested_reads<Value>::type;
+    using pointer = typename nested_reads<Value>::pointer;
+
+    [[nodiscard]] static reference show(reference entry) noexcept { return entry; }
+
+    [[nodiscard]] static pointer point(reference entry) noexcept {
+        if constexpr (std::is_pointer_v<pointer>) {
+            return &entry;
+        } else {
+            return pointer(entry);
+        }
+    }
+
+    template <class Editor, class Edit>
+    static void update(Editor entry, Edit&& edit, [[maybe_unused]] crdt::timestamp time) {
+        if constexpr (requires { typename Value::timed_editor; }) {
+            std::forward<Edit>(edit)(typename Value::timed_editor(entry, time));
+        } else if constexpr (requires { typename store::timed_editor; }) {
+            std::forward<Edit>(edit)(typename store::timed_editor(entry, time));
+        } else {
+            std::forward<Edit>(edit)(entry);
+        }
+    }
+};
+
+template <class Key, class Value>
+using map_store = crdt::or_map_store<valid_key<Key>, typename mapped<Value>::store>;
 
 } // namespace detail
 
@@ -49,6 +112,8 @@ public:
     static constexpr bool is_expiring = true;
     /// Many programs register a crdt::pn_counter as version 1 of "counter".
     static constexpr std::uint32_t type_version = 2;
+
+    using nested_store = crdt::resettable_counter_store;
 
     counter() = default;
 
@@ -94,6 +159,8 @@ class set : public crdt::detail::causal_set<set<Element>, crdt::or_set_store<det
                                             detail::valid_key<Element>> {
 public:
     static constexpr bool is_expiring = true;
+
+    using nested_store = crdt::or_set_store<detail::valid_key<Element>>;
 };
 
 /// A single value, or none. A write replaces all values that its node has seen, whatever the clocks say. Of concurrent
@@ -145,18 +212,20 @@ public:
     [[nodiscard]] bool join_plain(plain_form& delta) { return this->join_register(delta); }
 };
 
-/// A map in which each key behaves like a `value`. For values that merge, such as counters, use crdt::or_map.
-template <detail::checked_key Key, detail::checked_value Value>
-class map : public crdt::causal<map<Key, Value>,
-                                crdt::or_map_store<detail::valid_key<Key>, detail::register_store<Value>>> {
-    using content = crdt::or_map_store<detail::valid_key<Key>, detail::register_store<Value>>;
+/// A map from keys to plain values, each of which behaves like a `value`, or to CRDTs, which merge: a counter, a set, a
+/// map, a crdt::append_log or a crdt::resettable. Such a key exists while its CRDT has content.
+template <detail::checked_key Key, detail::checked_mapped Value>
+class map : public crdt::causal<map<Key, Value>, detail::map_store<Key, Value>> {
+    using content = detail::map_store<Key, Value>;
+    using mapped = detail::mapped<Value>;
     using key_view = crdt::detail::sought<Key>;
 
     struct projection {
         [[nodiscard]] static bool wanted(const typename content::item& /*item*/) noexcept { return true; }
 
-        [[nodiscard]] static std::pair<const Key&, const Value&> show(const typename content::item& item) {
-            return {item.key, *item.value.value()};
+        [[nodiscard]] static std::pair<const Key&, typename mapped::reference>
+        show(const typename content::item& item) {
+            return {item.key, mapped::show(item.value)};
         }
     };
 
@@ -164,6 +233,7 @@ public:
     static constexpr bool keeps_values = true;
     static constexpr bool is_expiring = true;
 
+    using nested_store = content;
     using operations = typename content::operations;
     using iterator = crdt::detail::projected_iterator<typename content::view::iterator, projection>;
 
@@ -173,13 +243,18 @@ public:
             : editor_(editor), time_(time) {}
 
         void put(key_view key, Value next) {
-            editor_.update(key, [&](auto entry) { entry.set(std::move(next), time_); });
+            constexpr bool is_plain = !detail::nestable<Value>;
+            static_assert(is_plain, "a map of CRDTs has no put(): use update(key, function)");
+            if constexpr (is_plain) {
+                editor_.update(key, [&](auto entry) { entry.set(std::move(next), time_); });
+            }
         }
 
-        /// Edits the key's value in place, like the update() of a `value`. `edit` must not change the map.
-        template <std::invocable<Value&> Edit>
+        /// Edits a plain value in place, like the update() of a `value`. For a CRDT, calls edit(editor) with the editor
+        /// of that type. `edit` must not change the map in other ways.
+        template <class Edit>
         void update(key_view key, Edit&& edit) {
-            editor_.update(key, [&](auto entry) { entry.update(std::forward<Edit>(edit), time_); });
+            editor_.update(key, [&](auto entry) { mapped::update(entry, std::forward<Edit>(edit), time_); });
         }
 
         template <bool HasReferences = false>
@@ -199,45 +274,75 @@ public:
         crdt::timestamp time_;
     };
 
-    /// Returns null if the key is absent.
-    [[nodiscard]] const Value* find(key_view key) const {
-        const auto found = view().find(key);
-        return found ? found->value() : nullptr;
-    }
+    /// The reads of a map that is a value of another one. Valid until the outer map changes.
+    class view {
+    public:
+        view(typename content::view entries) noexcept : entries_(entries) {}
 
-    [[nodiscard]] bool contains(key_view key) const { return view().contains(key); }
+        view(const map& whole) noexcept : entries_(whole.store(), whole.context()) {}
 
-    [[nodiscard]] std::size_t size() const noexcept { return view().size(); }
+        [[nodiscard]] typename mapped::pointer find(key_view key) const {
+            const auto found = entries_.find(key);
+            return found ? mapped::point(*found) : nullptr;
+        }
 
-    [[nodiscard]] bool empty() const noexcept { return view().empty(); }
+        [[nodiscard]] bool contains(key_view key) const { return entries_.contains(key); }
+
+        [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
+
+        [[nodiscard]] bool empty() const noexcept { return entries_.empty(); }
+
+        [[nodiscard]] iterator begin() const { return {entries_.begin(), entries_.end()}; }
+
+        [[nodiscard]] iterator end() const { return {entries_.end(), entries_.end()}; }
+
+        template <class Visitor>
+        [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+            return entries_.scan(cursor, count, [&](const auto& item) { visit(projection::show(item)); });
+        }
+
+    private:
+        friend restore_traits<map>;
+
+        typename content::view entries_;
+    };
+
+    /// Returns null if the key is absent, and otherwise a `const Value*`. For a CRDT, it points to an object with the
+    /// reads of that type: `scores->find("ann")->value()`.
+    [[nodiscard]] typename mapped::pointer find(key_view key) const { return view(*this).find(key); }
+
+    [[nodiscard]] bool contains(key_view key) const { return view(*this).contains(key); }
+
+    [[nodiscard]] std::size_t size() const noexcept { return view(*this).size(); }
+
+    [[nodiscard]] bool empty() const noexcept { return view(*this).empty(); }
 
     /// Iterates over pairs of key and value, in unspecified order.
-    [[nodiscard]] iterator begin() const { return {view().begin(), view().end()}; }
+    [[nodiscard]] iterator begin() const { return view(*this).begin(); }
 
-    [[nodiscard]] iterator end() const { return {view().end(), view().end()}; }
+    [[nodiscard]] iterator end() const { return view(*this).end(); }
 
     /// Calls visit(pair) for about `count` keys, with the cursors and guarantees of crdt::or_set::scan().
     template <class Visitor>
     [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
-        return view().scan(cursor, count, [&](const auto& item) { visit(projection::show(item)); });
+        return view(*this).scan(cursor, count, visit);
     }
-
-private:
-    friend restore_traits<map>;
-
-    [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
 };
 
 template <>
 struct restore_traits<counter> {
     static constexpr bool is_idempotent = false;
 
-    static void write(auto editor, const counter& saved) {
-        if (const std::int64_t total = saved.value(); total >= 0) {
+    static void write(auto editor, const auto& saved) {
+        if (const std::int64_t total = saved.value(); total > 0) {
             editor.increment(total);
-        } else {
+        } else if (total < 0) {
             // Two steps, since the lowest total cannot be negated.
             editor.decrement(-(total + 1));
+            editor.decrement(1);
+        } else if constexpr (!std::is_same_v<decltype(saved), const counter&>) {
+            // Without a change, the key would be missing from its map.
+            editor.increment(1);
             editor.decrement(1);
         }
     }
@@ -247,7 +352,7 @@ template <class Element>
 struct restore_traits<set<Element>> {
     static constexpr bool is_idempotent = true;
 
-    static void write(auto editor, const set<Element>& saved) {
+    static void write(auto editor, const auto& saved) {
         for (const auto& each : saved) {
             editor.add(each);
         }
@@ -268,13 +373,22 @@ struct restore_traits<value<Value>> {
 
 template <class Key, class Value>
 struct restore_traits<map<Key, Value>> {
-    static constexpr bool is_idempotent = true;
+    static constexpr bool is_idempotent = [] {
+        if constexpr (detail::nestable<Value>) {
+            return restore_traits<Value>::is_idempotent;
+        }
+        return true;
+    }();
 
-    static void write(auto editor, const map<Key, Value>& saved) {
-        using assignment = typename detail::register_store<Value>::operations::set;
-        for (const auto& each : saved.view()) {
-            editor.editor_.update(
-                each.key, [&](auto entry) { entry.apply(assignment{each.value.slot(), editor.time_}); });
+    static void write(auto editor, typename map<Key, Value>::view saved) {
+        for (const auto& each : saved.entries_) {
+            if constexpr (detail::nestable<Value>) {
+                editor.update(each.key, [&](auto entry) { restore_traits<Value>::write(entry, each.value); });
+            } else {
+                using assignment = typename detail::register_store<Value>::operations::set;
+                editor.editor_.update(
+                    each.key, [&](auto entry) { entry.apply(assignment{each.value.slot(), editor.time_}); });
+            }
         }
     }
 };

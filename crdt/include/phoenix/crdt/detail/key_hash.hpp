@@ -20,7 +20,7 @@ namespace phoenix::crdt::detail {
     return static_cast<std::uint64_t>(product) ^ static_cast<std::uint64_t>(product >> 64);
 }
 
-/// Uses the seed of the process (hash_seed.hpp). If the seed is secret, untrusted clients cannot choose colliding keys.
+/// Uses the seed of the process (strings.hpp). If the seed is secret, untrusted clients cannot choose colliding keys.
 [[nodiscard]] std::uint64_t hash_text(std::string_view text) noexcept;
 
 template <class Key>

@@ -82,8 +82,21 @@ template <class Value>
 struct check_value : check_content<Value> {
     static constexpr bool is_plain = !crdt::delta_crdt<Value>;
     static_assert(is_plain,
-                  "a map or value would replace this CRDT as a whole, and lose concurrent changes: use "
-                  "crdt::or_map, as in or_map<std::string, resettable_counter_store>, or separate objects");
+                  "a value would replace this CRDT as a whole, and lose concurrent changes: open the CRDT "
+                  "itself, or put it into a memberwise struct if the latest write should win");
+};
+
+/// A CRDT that names the store (crdt/detail/dot_store.hpp) which stands for it inside a map.
+template <class T>
+concept nestable = requires { typename T::nested_store; };
+
+template <class Value>
+struct check_mapped : check_content<Value> {
+    static constexpr bool is_plain = !crdt::delta_crdt<Value>;
+    static_assert(
+        is_plain,
+        "a map cannot merge this CRDT: use counter, set, map, append_log or crdt::resettable<T>, or "
+        "put it into a memberwise struct if the latest write should win");
 };
 
 template <class Key>
@@ -96,9 +109,12 @@ struct check_key : check_content<Key> {
     static_assert(has_hash, "an element or key needs a hash: specialize std::hash for it");
 };
 
-/// These two run a check where the user names a type, which keeps the compiler's backtrace short. They are never false.
+/// These three run a check where the user names a type, which keeps the compiler's backtrace short. They are never false.
 template <class Value>
 concept checked_value = sizeof(check_value<Value>) > 0;
+
+template <class Value>
+concept checked_mapped = nestable<Value> || sizeof(check_mapped<Value>) > 0;
 
 template <class Key>
 concept checked_key = sizeof(check_key<Key>) > 0;

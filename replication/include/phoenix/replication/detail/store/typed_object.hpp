@@ -92,7 +92,17 @@ template <class Entry>
 struct restore_traits<crdt::append_log<Entry>> {
     static constexpr bool is_idempotent = false;
 
-    static void write(auto editor, const crdt::append_log<Entry>& saved) { editor.append_all(saved); }
+    static void write(auto editor, const auto& saved) { editor.append_all(saved); }
+};
+
+template <class Lattice>
+struct restore_traits<crdt::resettable<Lattice>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const auto& saved) {
+        // As a single write, the value could exceed the limit for values.
+        saved.for_each_write([&](const Lattice& delta) { editor.join(delta); });
+    }
 };
 
 /// A type that a restore can write. One that cannot be removed is joined with its saved state.

@@ -1,0 +1,423 @@
+// Makes any lattice removable, expiring and a value of a map.
+//
+//   auto best = node.open<resettable<top_ten>>("best");
+//   best.update([](auto scores) { scores.join(top_ten::of("ann", 70)); });
+//   best->value();                            // a const top_ten&
+//   best.expire_after(std::chrono::hours(24));
+//   node.open<map<std::string, resettable<top_ten>>>("best by game");
+//
+// The state keeps each write under a dot, and readers see the join of these writes.
+//
+// - A removal drops the writes that its replica has seen. Concurrent writes survive, and bring back only their own
+//   deltas. So a delta with a running total brings back the whole total: count with a counter instead.
+// - A write that adds nothing to the value is neither kept nor sent, so it does not survive a concurrent removal.
+// - A write that later ones cover may be dropped. A removal that has seen only those then removes it, too.
+//
+// Writers drop covered writes in passes, which take a constant time for each written byte on average. A single pass,
+// and a join that removes writes, take time in proportion to the state. So this type suits summaries of a bounded size;
+// use a set or a map for large collections. Source: the dot functions of P. S. Almeida, A. Shoker, C. Baquero, Delta
+// State Replicated Data Types (2018), section 7.
+#pragma once
+
+#include <phoenix/crdt/detail/causal.hpp>
+#include <phoenix/crdt/detail/dot_map.hpp>
+#include <phoenix/crdt/detail/dot_set.hpp>
+#include <phoenix/crdt/detail/value_limit.hpp>
+#include <phoenix/crdt/detail/wrapped_store.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/operations.hpp>
+
+#include <algorithm>
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace phoenix::crdt {
+
+namespace detail {
+
+template <class T>
+concept has_value_diff = std::same_as<diff<T>, value_diff<decltype(diff<T>::before)>>;
+
+template <class T>
+concept counts_in_totals = std::same_as<typename T::operations, counter_operations>;
+
+} // namespace detail
+
+/// A resettable for use inside an or_map or a composite.
+template <delta_crdt Lattice>
+class resettable_store
+    : public detail::wrapped_store<resettable_store<Lattice>, detail::dot_map<std::string, detail::dot_set>> {
+    // After a removal, such a type would use its numbers again, and older deltas would cancel the new writes.
+    static constexpr bool has_own_removal = collectable<Lattice> || has_extensible_fields<Lattice>;
+    static_assert(!has_own_removal,
+                  "resettable expects a lattice without removals of its own: use crdt::expiring for a "
+                  "deadline, crdt::or_map for a map, and crdt::composite instead of a record");
+
+    static constexpr bool has_totals = detail::counts_in_totals<Lattice> || keeps_rights<Lattice>;
+    static_assert(has_own_removal || !has_totals,
+                  "a concurrent write would bring back the removed total of this counter: use counter");
+
+    /// Each key is an encoded write: its rank, and then its delta.
+    using table = detail::dot_map<std::string, detail::dot_set>;
+    using base = detail::wrapped_store<resettable_store, table>;
+
+public:
+    class editor;
+    class timed_editor;
+
+    struct operations {
+        struct join {
+            Lattice state;
+            timestamp time = {};
+
+            friend bool operator==(const join&, const join&) = default;
+
+            void write(byte_writer& out) const {
+                write_value(out, state);
+                time.write(out);
+            }
+
+            [[nodiscard]] static join read(byte_reader& in) {
+                return {read_value<Lattice>(in), timestamp::read(in)};
+            }
+        };
+
+        using clear = typename register_operations<Lattice>::clear;
+    };
+
+    using operation = std::variant<typename operations::join, typename operations::clear>;
+
+    /// Returns the join of all writes that were not removed. Valid until the state changes.
+    [[nodiscard]] const Lattice& value() const noexcept { return value_; }
+
+    /// Calls visit(delta) for each write that is kept, in unspecified order.
+    template <class Visitor>
+    void for_each_write(Visitor&& visit) const {
+        for (const auto& each : this->inner_) {
+            visit(delta_of(each.key));
+        }
+    }
+
+    void explain(explanation& facts, const causal_context& context) const {
+        if constexpr (explainable<Lattice>) {
+            value_.explain(facts);
+        }
+        for (const auto& [order, write] : latest_first()) {
+            std::vector<dot> by;
+            write->store.for_each_dot([&](detail::compact_dot each) { by.push_back(context.expand(each)); });
+            facts.add(explanation::verdict::stands, value_text(delta_of(write->key)),
+                      "joined at " + to_string(std::get<timestamp>(order)), std::move(by));
+        }
+    }
+
+    // --- The hooks of detail/store_diff.hpp. The diff is that of the lattice.
+
+    [[nodiscard]] auto observe(const causal_context& /*context*/) const
+        requires detail::has_value_diff<Lattice>
+    {
+        if constexpr (detail::makes_diffs<Lattice>) {
+            return diff_between(Lattice(), value_).after;
+        } else {
+            return detail::observe(value_);
+        }
+    }
+
+    [[nodiscard]] diff<Lattice> start_diff(const resettable_store& theirs,
+                                           const detail::diff_scope& scope) const {
+        if (scope.join == nullptr) {
+            return diff_between(value_, theirs.value_);
+        }
+        if (!scope.join->overlap()) {
+            Lattice raised = value_;
+            return crdt::join_and_diff(raised, theirs.value_);
+        }
+        resettable_store after = *this;
+        detail::dot_changes ignored;
+        after.join(theirs, *scope.join, ignored);
+        return diff_between(value_, after.value_);
+    }
+
+    void finish_diff(diff<Lattice>& /*changes*/, const causal_context& /*context*/) const noexcept {}
+
+    // --- The requirements of a dot store (detail/dot_store.hpp).
+
+    void join(const resettable_store& theirs, const detail::join_scope& scope, detail::dot_changes& changes) {
+        const detail::dot_changes::mark before = changes.now();
+        try {
+            this->inner_.join(theirs.inner_, scope, changes);
+            if (changes.removed.size() != before.removed || changes.detached.get() != before.detached) {
+                return rebuild();
+            }
+            for (const auto& each : theirs.inner_) {
+                each.store.for_each_dot([&](detail::compact_dot d) {
+                    if (!scope.we_saw(scope.to_mine(d))) {
+                        include(each.key);
+                    }
+                });
+            }
+        } catch (...) {
+            rebuild();
+            throw;
+        }
+    }
+
+    void clear(detail::dot_changes& changes) {
+        this->inner_.clear(changes);
+        rebuild();
+    }
+
+    [[nodiscard]] resettable_store restricted(const detail::slot_map& slots,
+                                              const causal_context& wanted) const {
+        resettable_store part = base::restricted(slots, wanted);
+        part.rebuild();
+        return part;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(this->inner_) + meter(value_);
+    }
+
+    [[nodiscard]] static resettable_store read(byte_reader& in, const causal_context& context) {
+        resettable_store made = base::read(in, context);
+        made.rebuild();
+        return made;
+    }
+
+private:
+    template <class...>
+    friend class detail::converter;
+
+    /// The time of a write, its node, and the counter of the writer's previous dot.
+    ///
+    /// Only writes of higher ranks may cover a write. Without one order for all replicas, two of them could each drop
+    /// one of two equal writes. The order follows the clock, since a count would start anew after a removal. A replica
+    /// that still lacks the removal could then drop a later write in favour of a removed one.
+    using rank = std::tuple<timestamp, std::uint64_t, std::uint64_t>;
+
+    [[nodiscard]] static std::string key_of(const rank& order, const Lattice& delta) {
+        byte_writer out;
+        write_value(out, order);
+        write_value(out, delta);
+        return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
+    }
+
+    [[nodiscard]] static rank rank_of(std::string_view key) {
+        byte_reader in(std::as_bytes(std::span(key)));
+        return read_value<rank>(in);
+    }
+
+    [[nodiscard]] static Lattice delta_of(std::string_view key) {
+        byte_reader in(std::as_bytes(std::span(key)));
+        static_cast<void>(read_value<rank>(in));
+        Lattice delta = read_value<Lattice>(in);
+        in.expect_end();
+        return delta;
+    }
+
+    [[nodiscard]] auto latest_first() const {
+        std::vector<std::pair<rank, const table::entry*>> all;
+        for (const auto& each : this->inner_) {
+            all.emplace_back(rank_of(each.key), &each);
+        }
+        std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) {
+            return a.first != b.first ? a.first > b.first : a.second->key > b.second->key;
+        });
+        return all;
+    }
+
+    void include(std::string_view key) {
+        value_.join(delta_of(key));
+        bytes_ += key.size();
+    }
+
+    void rebuild() {
+        value_ = Lattice();
+        bytes_ = 0;
+        for (const auto& each : this->inner_) {
+            include(each.key);
+        }
+        bytes_after_pass_ = std::min(bytes_after_pass_, bytes_);
+    }
+
+    // These are neither compared nor encoded.
+    /// The join of the writes, and the size of their keys.
+    Lattice value_{};
+    std::size_t bytes_ = 0;
+    std::size_t bytes_after_pass_ = 0;
+};
+
+template <delta_crdt Lattice>
+struct detail::diff_of_store<resettable_store<Lattice>> : std::type_identity<diff<Lattice>> {};
+
+/// The methods are those of the timed_editor. Each `time` must come from a hybrid_clock, or from node::stamp().
+template <delta_crdt Lattice>
+class resettable_store<Lattice>::editor {
+public:
+    static constexpr bool resets_to_empty = true;
+
+    editor(resettable_store& mine, resettable_store& delta, detail::causal_edit& edit) noexcept
+        : mine_(mine), delta_(delta), edit_(edit) {}
+
+    void join(const Lattice& state, timestamp time) {
+        try {
+            if (const Lattice added = raise(mine_.value_, state); !crdt::is_bottom(added)) {
+                put(added, time);
+                if (mine_.bytes_ >= 2 * mine_.bytes_after_pass_) {
+                    drop_covered();
+                    mine_.bytes_after_pass_ = mine_.bytes_;
+                }
+            }
+        } catch (...) {
+            mine_.rebuild();
+            delta_.rebuild();
+            throw;
+        }
+    }
+
+    template <class Change>
+    void update(Change&& change, timestamp time) {
+        const replica_id here = edit_.context().replica(edit_.here());
+        Lattice copy = mine_.value_;
+        if constexpr (std::invocable<Change, Lattice&, const replica_id&>) {
+            join(std::forward<Change>(change)(copy, here), time);
+        } else {
+            Lattice delta{};
+            crdt::edit(copy, here, delta, std::forward<Change>(change));
+            join(delta, time);
+        }
+    }
+
+    void clear() {
+        edit_.clear(mine_.inner_, delta_.inner_);
+        mine_.rebuild();
+        delta_.rebuild();
+    }
+
+    void apply(const operation& what) {
+        if (const auto* const found = std::get_if<typename operations::join>(&what)) {
+            join(found->state, found->time);
+        } else {
+            clear();
+        }
+    }
+
+private:
+    /// Like delta_and_merge(), but for any lattice, the result is bottom if `state` adds nothing. Such writes must not
+    /// be kept: in a falling series of values, no later write would ever cover them.
+    [[nodiscard]] static Lattice raise(Lattice& value, const Lattice& state) {
+        if (!delta_reporting_crdt<Lattice> && state.leq(value)) {
+            return Lattice();
+        }
+        return crdt::delta_and_merge(value, state);
+    }
+
+    void put(const Lattice& added, timestamp time) {
+        const causal_context& context = edit_.context();
+        const std::string key =
+            key_of({time, context.replica(edit_.here()).node, context.known(edit_.here()).max()}, added);
+        detail::expect_within_limit(key);
+        const detail::compact_dot minted = edit_.mint();
+        mine_.inner_.put(key, minted, edit_.mine,
+                         [this](detail::compact_dot each) { edit_.supersede(each); });
+        mine_.bytes_ += key.size();
+        delta_.inner_.put(key, edit_.in_delta(minted), edit_.delta, [](detail::compact_dot) {});
+        delta_.value_.join(added);
+        delta_.bytes_ += key.size();
+    }
+
+    void drop_covered() {
+        Lattice later{};
+        std::vector<const table::entry*> kept;
+        std::size_t covering = 0;
+        std::vector<std::string> covered;
+        std::size_t covered_bytes = 0;
+        for (const auto& [order, write] : mine_.latest_first()) {
+            if (crdt::is_bottom(raise(later, delta_of(write->key)))) {
+                covered.push_back(write->key);
+                covered_bytes += write->key.size();
+                covering = kept.size();
+            } else {
+                kept.push_back(write);
+            }
+        }
+        // The delta may be as large as the state, and each receiver rebuilds its value. A few bytes are not worth that.
+        if (3 * covered_bytes < mine_.bytes_) {
+            return;
+        }
+        // A receiver may lack the covering writes of other replicas. Without them, its value would fall, and would stay
+        // too low if all replicas that have them failed.
+        for (const table::entry* each : std::span(kept).first(covering)) {
+            repeat(*each);
+        }
+        for (const std::string& key : covered) {
+            mine_.inner_.erase(key, edit_.mine, [this](detail::compact_dot each) { edit_.supersede(each); });
+            delta_.inner_.erase(key, edit_.delta);
+        }
+        mine_.bytes_ -= covered_bytes;
+        delta_.rebuild();
+    }
+
+    void repeat(const table::entry& write) {
+        delta_.inner_.update(write.key, edit_.delta, [&](detail::dot_set& dots) {
+            write.store.for_each_dot([&](detail::compact_dot each) { edit_.repeat(each, dots); });
+        });
+    }
+
+    resettable_store& mine_;
+    resettable_store& delta_;
+    detail::causal_edit& edit_;
+};
+
+/// The editor that a node passes to the function of an update.
+template <delta_crdt Lattice>
+class resettable_store<Lattice>::timed_editor {
+public:
+    timed_editor(editor edited, timestamp time) noexcept : editor_(edited), time_(time) {}
+
+    /// Joins `state` into the value. If the lattice has delta_and_merge(), only the new part is kept.
+    void join(const Lattice& state) { editor_.join(state, time_); }
+
+    /// Runs a mutator of the lattice on a copy of the value, and joins its delta. Calls change(state, writer), which
+    /// returns the delta, or change(editor) if the lattice has an editor. A removal lowers the value, so a mutator must
+    /// not derive identifiers for its writes from it.
+    template <class Change>
+    void update(Change&& change) {
+        editor_.update(std::forward<Change>(change), time_);
+    }
+
+    /// Removes all writes that this replica has seen.
+    void clear() { editor_.clear(); }
+
+private:
+    editor editor_;
+    timestamp time_;
+};
+
+template <delta_crdt Lattice>
+class resettable : public causal<resettable<Lattice>, resettable_store<Lattice>> {
+public:
+    static constexpr bool is_expiring = true;
+
+    using nested_store = resettable_store<Lattice>;
+    using operations = typename nested_store::operations;
+    using timed_editor = typename nested_store::timed_editor;
+
+    /// Returns the join of all writes that were not removed. Valid until the state changes.
+    [[nodiscard]] const Lattice& value() const noexcept { return this->store().value(); }
+
+    /// See resettable_store.
+    template <class Visitor>
+    void for_each_write(Visitor&& visit) const {
+        this->store().for_each_write(visit);
+    }
+};
+
+} // namespace phoenix::crdt
