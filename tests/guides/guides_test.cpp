@@ -298,11 +298,12 @@ net::task<> use_lattices(node& node) {
     best.expire_after(24h);
 
     auto visitors = node.open<map<std::string, crdt::resettable<hyperloglog>>>("visitors");
-    for (int count = 0; count < 3000; ++count) {
-        const std::string visitor = std::to_string(count);
-        visitors.update([&](auto pages) {
-            pages.update("/tea", [&](auto seen) { seen.join(hyperloglog::of(visitor)); });
-        });
+    const auto count_visit = [&](const std::string& page, const std::string& visitor) {
+        visitors.update(
+            [&](auto pages) { pages.update(page, [&](auto seen) { seen.join(hyperloglog::of(visitor)); }); });
+    };
+    for (int visitor_number = 0; visitor_number < 3000; ++visitor_number) {
+        count_visit("/tea", std::to_string(visitor_number));
     }
     co_await settle();
     const std::int64_t points = scores->find("ann")->value(); // find() returns null if the key is absent

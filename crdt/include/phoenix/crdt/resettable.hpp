@@ -49,21 +49,34 @@ concept has_value_diff = std::same_as<diff<T>, value_diff<decltype(diff<T>::befo
 template <class T>
 concept counts_in_totals = std::same_as<typename T::operations, counter_operations>;
 
-} // namespace detail
-
-/// A resettable for use inside an or_map or a composite.
-template <delta_crdt Lattice>
-class resettable_store
-    : public detail::wrapped_store<resettable_store<Lattice>, detail::dot_map<std::string, detail::dot_set>> {
+/// A class of its own, since a failed assertion in the store would cause further errors.
+template <class Lattice>
+struct check_resettable {
     // After a removal, such a type would use its numbers again, and older deltas would cancel the new writes.
     static constexpr bool has_own_removal = collectable<Lattice> || has_extensible_fields<Lattice>;
     static_assert(!has_own_removal,
                   "resettable expects a lattice without removals of its own: use crdt::expiring for a "
                   "deadline, crdt::or_map for a map, and crdt::composite instead of a record");
 
-    static constexpr bool has_totals = detail::counts_in_totals<Lattice> || keeps_rights<Lattice>;
+    static constexpr bool has_totals = counts_in_totals<Lattice> || keeps_rights<Lattice>;
     static_assert(has_own_removal || !has_totals,
                   "a concurrent write would bring back the removed total of this counter: use counter");
+};
+
+template <class Lattice>
+concept checked_lattice = sizeof(check_resettable<Lattice>) > 0;
+
+/// Runs the check before the requirements of `causal` do, which keeps the compiler's backtrace short.
+template <checked_lattice Lattice>
+using checked = Lattice;
+
+} // namespace detail
+
+/// A resettable for use inside an or_map or a composite.
+template <delta_crdt Lattice>
+class resettable_store
+    : public detail::wrapped_store<resettable_store<Lattice>, detail::dot_map<std::string, detail::dot_set>> {
+    static_assert(detail::checked_lattice<Lattice>);
 
     /// Each key is an encoded write: its rank, and then its delta.
     using table = detail::dot_map<std::string, detail::dot_set>;
@@ -222,7 +235,7 @@ private:
         return delta;
     }
 
-    [[nodiscard]] auto latest_first() const {
+    [[nodiscard]] std::vector<std::pair<rank, const table::entry*>> latest_first() const {
         std::vector<std::pair<rank, const table::entry*>> all;
         for (const auto& each : this->inner_) {
             all.emplace_back(rank_of(each.key), &each);
@@ -402,7 +415,7 @@ private:
 };
 
 template <delta_crdt Lattice>
-class resettable : public causal<resettable<Lattice>, resettable_store<Lattice>> {
+class resettable : public causal<resettable<Lattice>, resettable_store<detail::checked<Lattice>>> {
 public:
     static constexpr bool is_expiring = true;
 
