@@ -234,7 +234,7 @@ net::task<> use_events(node& node) {
     do {
         page = co_await node.list<set<std::string>>("room:", page.next);
         keys.insert(keys.end(), page.keys.begin(), page.keys.end());
-    } while (page.next != 0);
+    } while (page.next);
 
     co_await net::sleep_for(10s);
     BOOST_TEST((pool.size() == 1 && keys.size() == 1 && is_loaded && closed == 1));
@@ -409,7 +409,7 @@ net::task<> use_keyspace(node& node) {
     co_await settle();
     BOOST_TEST(total == 3U);
 
-    const result<key_page> page = co_await carts.list<basket>("cart:", 0, 1000, majority, 1s);
+    const result<key_page> page = co_await carts.list<basket>("cart:", std::nullopt, 1000, majority, 1s);
     page.throw_if_failed();
     BOOST_TEST(page.value.keys == std::vector<std::string>{"cart:17"});
 }

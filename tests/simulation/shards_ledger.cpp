@@ -258,10 +258,14 @@ net::task<bool> shards_ledger::list(client from) {
     const replication::consistency_level level = replication::consistency_level::majority;
     const std::chrono::milliseconds timeout(500);
     const std::string prefix = "set:";
+    const std::optional<std::string> start;
     const auto page =
-        co_await from.machine->placed->space.list<element_set>(prefix, 0, 100'000, level, timeout);
+        co_await from.machine->placed->space.list<element_set>(prefix, start, 100'000, level, timeout);
     if (!page) {
         co_return false;
+    }
+    if (std::ranges::adjacent_find(page.value.keys, std::greater_equal()) != page.value.keys.end()) {
+        fail(fmt::format("a listing of node {} does not ascend", from.machine->options.id));
     }
     for (const object& each : objects_) {
         for (std::size_t index = 0; each.kind == object_kind::set && index < each.items.size(); ++index) {

@@ -148,9 +148,8 @@ net::task<> prefix_change::check_placed(replication::keyspace& space) {
     };
     for (std::uint64_t cursor = 0;;) {
         const replication::request_options usual;
-        const replication::result<replication::key_page> page =
-            co_await replication::unstable::raw(space).list_raw(nullptr, all, cursor, limit, level, timeout,
-                                                                usual);
+        const replication::result<replication::scan_page> page =
+            co_await replication::unstable::raw(space).scan_raw(all, cursor, limit, level, timeout, usual);
         const auto hidden = std::ranges::find_if(page.value.keys, is_hidden);
         if (hidden != page.value.keys.end()) {
             const std::string obstacle = describe_hidden("placed", *hidden);

@@ -355,10 +355,10 @@ private:
     }
 
     /// Returns a page of the placed keys that match a pattern.
-    [[nodiscard]] net::task<replication::key_page> list_placed(std::string_view pattern, std::uint64_t cursor,
-                                                               std::size_t limit) {
+    [[nodiscard]] net::task<replication::scan_page> list_placed(std::string_view pattern,
+                                                                std::uint64_t cursor, std::size_t limit) {
         const std::string prefix(literal_prefix(pattern));
-        replication::key_page page;
+        replication::scan_page page;
         try {
             page = co_await placed_->list(prefix, cursor, limit);
         } catch (const command_error& failed) {
@@ -382,7 +382,7 @@ private:
         std::vector<std::string> placed;
         std::uint64_t cursor = 0;
         do {
-            replication::key_page page = co_await list_placed(pattern, cursor, placed_page_max);
+            replication::scan_page page = co_await list_placed(pattern, cursor, placed_page_max);
             std::ranges::move(page.keys, std::back_inserter(placed));
             cursor = page.next;
         } while (cursor != 0);
@@ -409,7 +409,7 @@ private:
             co_await catch_up_placed(options.pattern);
         }
         const std::size_t limit = std::clamp(options.count, placed_page_min, placed_page_max);
-        replication::key_page page = co_await list_placed(options.pattern, from, limit);
+        replication::scan_page page = co_await list_placed(options.pattern, from, limit);
         if (options.type) {
             const std::string_view type = *options.type;
             co_await keep_type(page.keys, type);
@@ -453,7 +453,7 @@ private:
         constexpr std::string_view all = "*";
         std::uint64_t cursor = 0;
         do {
-            const replication::key_page page = co_await list_placed(all, cursor, placed_page_max);
+            const replication::scan_page page = co_await list_placed(all, cursor, placed_page_max);
             shard_requests requests;
             for (const std::string& key : page.keys) {
                 add_for_shard(requests, "del", std::array<std::string_view, 1>{key});

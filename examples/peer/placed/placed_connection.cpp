@@ -354,15 +354,15 @@ net::task<> placed_connection::confirm() {
     }
 }
 
-net::task<replication::key_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
-                                                         std::size_t limit) {
+net::task<replication::scan_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
+                                                          std::size_t limit) {
     end_visits();
     const replication::request_options extras{.token = &seen_};
     const replication::consistency_level level = space_.options().is_cache
                                                      ? replication::consistency_level::local
                                                      : replication::consistency_level::majority;
-    replication::result<replication::key_page> page =
-        co_await raw_.list_raw(nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
+    replication::result<replication::scan_page> page =
+        co_await raw_.scan_raw(std::move(prefix), cursor, limit, level, placed_timeout, extras);
     check_read(page);
     co_return std::move(page.value);
 }

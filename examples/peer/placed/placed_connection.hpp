@@ -71,9 +71,9 @@ public:
     /// Waits until a majority of each shard has all that this connection has seen. Otherwise like catch_up().
     [[nodiscard]] net::task<> confirm();
 
-    /// See replication::keyspace::list(). Needs a majority of each shard, except for a cache. Throws command_error.
-    [[nodiscard]] net::task<replication::key_page> list(std::string prefix, std::uint64_t cursor,
-                                                        std::size_t limit);
+    /// See raw_keyspace::scan_raw(). Needs a majority of each shard, except for a cache. Throws command_error.
+    [[nodiscard]] net::task<replication::scan_page> list(std::string prefix, std::uint64_t cursor,
+                                                         std::size_t limit);
 
     [[nodiscard]] bool has_written() const noexcept { return !written_shards_.empty(); }
 

@@ -7,22 +7,14 @@
 
 namespace phoenix::replication::detail {
 
-namespace {
-
-constexpr std::uint64_t page_keys_max = 16'384;
-constexpr std::size_t page_bytes_max = 384UL * 1024;
-
-} // namespace
-
-key_scan::key_scan(const object_type* type, std::string prefix, const query& wanted)
-    : type_(type), prefix_(std::move(prefix)), first_(wanted.first),
-      limit_(std::min(wanted.second, page_keys_max)) {}
+key_scan::key_scan(std::string prefix, const query& wanted)
+    : prefix_(std::move(prefix)), first_(wanted.first), limit_(std::min(wanted.second, page_keys_max)) {}
 
 bool key_scan::advance(const object_store& objects, std::size_t& budget) {
     const std::uint64_t now = objects.wall_time();
     for (; (index_ = objects.table().find_present(index_)) != no_index && budget > 0; ++index_, --budget) {
         const stored_object& object = objects.at(index_);
-        if ((type_ != nullptr && &object.type() != type_) || !object.key().starts_with(prefix_)) {
+        if (!object.key().starts_with(prefix_)) {
             continue;
         }
         const std::uint64_t position = crdt::hash_bytes(key_bytes_of(object.key())) % positions;

@@ -1,4 +1,4 @@
-// Finds one page of a shard's keys, in steps.
+// Finds one page of a shard's keys of all types, in steps, for raw_keyspace::scan_raw().
 //
 // Pages follow the order of the keys' positions. A position is a hash of the key, so any replica can continue a listing.
 // Keys with the same position are always on the same page. Not thread-safe.
@@ -15,6 +15,10 @@
 
 namespace phoenix::replication::detail {
 
+/// The limits for a shard's page of a scan or a listing.
+inline constexpr std::uint64_t page_keys_max = 16'384;
+inline constexpr std::size_t page_bytes_max = 384UL * 1024;
+
 class key_scan {
 public:
     /// The number of positions. A cursor has the shard in the remaining 12 bits.
@@ -25,8 +29,7 @@ public:
     /// The keys, and the first position of the next page; `positions` if there is none.
     using page = std::pair<std::vector<std::string>, std::uint64_t>;
 
-    /// `type` is null for all types.
-    key_scan(const object_type* type, std::string prefix, const query& wanted);
+    key_scan(std::string prefix, const query& wanted);
 
     /// Examines up to `budget` objects, and subtracts their number. Returns true once all are examined.
     [[nodiscard]] bool advance(const object_store& objects, std::size_t& budget);
@@ -37,7 +40,6 @@ private:
     /// Leaves the last keys to the next page, until the page fits its limits.
     void trim();
 
-    const object_type* type_;
     std::string prefix_;
     std::uint64_t first_;
     std::uint64_t limit_;

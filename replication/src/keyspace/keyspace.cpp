@@ -1,15 +1,18 @@
 #include <phoenix/replication/keyspace.hpp>
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "keyspace/key_routing.hpp"
 #include "keyspace/key_scan.hpp"
 #include "keyspace/keyspace_machine.hpp"
+#include "keyspace/page_merger.hpp"
 #include "keyspace/request_actions.hpp"
 #include "keyspace/request_client.hpp"
 #include "keyspace/watch_client.hpp"
+#include "shard/store/key_listing.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -158,6 +161,22 @@ submit_request(detail::keyspace_machine& space, detail::request_client& client,
     co_return result<bool>(written, written.value.value == crdt::encode(true));
 }
 
+/// Throws errc::invalid_options if `limit` is 0.
+[[nodiscard]] detail::shard_range shards_to_list(const keyspace_options& space, std::string_view prefix,
+                                                 std::size_t limit, const request_options& extras) {
+    if (limit == 0) {
+        throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
+    }
+    return extras.shard ? detail::shard_range{*extras.shard, *extras.shard + 1}
+                        : detail::shards_of(space, prefix, true);
+}
+
+[[nodiscard]] result<> listing_failure(const keyspace_options& space, std::uint32_t shard,
+                                       const result<>& cause) {
+    return result<>::rejected(
+        cause.error, fmt::format("listing shard {} of keyspace '{}': {}", shard, space.name, cause.reason));
+}
+
 [[nodiscard]] net::task<result<shard_list>> run_barrier(raw_keyspace* shared, detail::keyspace_machine* space,
                                                         operation_kind kind, shard_list shards,
                                                         consistency_level wanted, net::nanoseconds timeout,
@@ -290,29 +309,65 @@ keyspace::read_deadline(const object_type& type, std::string key, consistency_le
 }
 
 net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std::string prefix,
-                                                   std::uint64_t cursor, std::size_t limit,
+                                                   std::optional<std::string> after, std::size_t limit,
                                                    consistency_level wanted, net::nanoseconds timeout,
                                                    request_options extras) {
-    if (limit == 0) {
-        throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
+    constexpr std::size_t keys_per_turn = 4096;
+    net::turn_budget budget(*shared_.node.loop, keys_per_turn);
+    detail::page_merger merger(shards_to_list(space_.options(), prefix, limit, extras), after, limit);
+    codec::keyspace_request request{.action = codec::keyspace_action::list, .key = std::move(prefix)};
+    for (auto asked = merger.take_questions(); !asked.empty(); asked = merger.take_questions()) {
+        std::vector<net::task<result<operation_reply>>> calls;
+        request.target = shared_.common_version(*type);
+        for (const detail::page_merger::question& each : asked) {
+            request.shard = each.shard;
+            request.argument = crdt::encode(key_listing::query(each.after, each.limit));
+            calls.push_back(submit_request(space_, client_, request, wanted, timeout, extras));
+        }
+        const std::vector<result<operation_reply>> replies = co_await net::when_all(std::move(calls));
+        for (std::size_t index = 0; index < asked.size(); ++index) {
+            if (!replies[index]) {
+                co_return listing_failure(space_.options(), asked[index].shard, replies[index]);
+            }
+            key_listing::page part = crdt::decode<key_listing::page>(replies[index].value.value);
+            if (part.second) {
+                if (part.first.empty() || part.first.back() <= asked[index].after) {
+                    co_return result<>::rejected(errc::protocol_violation,
+                                                 "expected a page that advances the listing");
+                }
+                merger.resume(asked[index], part.first.size(), part.first.back());
+            }
+            for (std::string& key : part.first) {
+                merger.add(std::move(key));
+                if (budget.spend(1)) {
+                    co_await net::next_turn();
+                }
+            }
+        }
     }
+    key_page page;
+    while (!merger.move_keys(page, keys_per_turn)) {
+        co_await net::next_turn();
+    }
+    co_return result<key_page>::ok(std::move(page));
+}
+
+net::task<result<scan_page>> raw_keyspace::scan_raw(std::string prefix, std::uint64_t cursor,
+                                                    std::size_t limit, consistency_level wanted,
+                                                    net::nanoseconds timeout, request_options extras) {
     constexpr std::uint64_t positions = detail::key_scan::positions;
-    const detail::shard_range shards = extras.shard ? detail::shard_range{*extras.shard, *extras.shard + 1}
-                                                    : detail::shards_of(space_.options(), prefix, true);
+    const detail::shard_range shards = shards_to_list(space_.options(), prefix, limit, extras);
     cursor = std::max(cursor, shards.first * positions);
     std::uint64_t position = cursor % positions;
     codec::keyspace_request request{.action = codec::keyspace_action::list,
                                     .key = std::move(prefix),
                                     .shard = static_cast<std::uint32_t>(cursor / positions)};
-    key_page page;
+    scan_page page;
     while (request.shard < shards.end && page.keys.size() < limit) {
-        request.target = type != nullptr ? shared_.common_version(*type) : 0;
         request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
         const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
         if (!found) {
-            co_return result<>::rejected(found.error,
-                                         fmt::format("listing shard {} of keyspace '{}': {}", request.shard,
-                                                     space_.options().name, found.reason));
+            co_return listing_failure(space_.options(), request.shard, found);
         }
         auto part = crdt::decode<detail::key_scan::page>(found.value.value);
         if (part.second < positions && (part.second <= position || part.first.empty())) {
@@ -324,7 +379,7 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
         request.shard += position == 0 ? 1U : 0U;
     }
     page.next = request.shard < shards.end ? request.shard * positions + position : 0;
-    co_return result<key_page>::ok(std::move(page));
+    co_return result<scan_page>::ok(std::move(page));
 }
 
 // --- Barriers.

@@ -330,6 +330,8 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
         wake(each->second);
     }
+    constexpr std::size_t listing_steps_per_tick = 4096;
+    space_.listing_steps = listing_steps_per_tick;
     bool has_move_ended = false;
     // A shard that is woken during this loop, after its own tick, waits for the next one.
     for (std::size_t left = woken_.size(); left > 0; --left) {

@@ -20,7 +20,8 @@ using codec::reply_status;
 
 namespace {
 
-constexpr std::size_t listed_per_turn = 4096;
+/// A shard gets these steps even if others have spent keyspace_state::listing_steps, so that they cannot starve it.
+constexpr std::size_t listing_steps_min = 64;
 
 [[nodiscard]] codec::keyspace_reply moving_reply() {
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
@@ -117,7 +118,8 @@ std::optional<codec::keyspace_reply> request_server::try_at_once(net::monotonic_
     }
     // Tokens, levels and disks need a closed batch. The tick closes one for all writes of this turn.
     const bool needs_batch = !open.request.is_read() && (!open.request.token.empty() || open.awaits_disk);
-    if (!open.has_begun || open.request.copies > 0 || needs_batch || open.scan) {
+    if (!open.has_begun || open.request.copies > 0 || needs_batch ||
+        open.request.action == keyspace_action::list) {
         return std::nullopt;
     }
     std::size_t budget = 0;
@@ -136,7 +138,7 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     });
     net::monotonic_time due =
         shard_.copy() != nullptr ? shard_.copy()->watches().serve(now, shard_.serves()) : net::no_deadline;
-    std::size_t budget = listed_per_turn;
+    std::size_t budget = std::max(space_.listing_steps, listing_steps_min);
     requests_.remove_if([&](open_request& each) {
         auto reply = each.has_begun ? finish(now, each, budget) : std::nullopt;
         if (reply) {
@@ -146,6 +148,7 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
         due = std::min(due, each.has_begun ? each.deadline : each.begins_by);
         return false;
     });
+    space_.listing_steps = std::min(space_.listing_steps, budget);
     return budget == 0 ? net::later(now, net::nanoseconds(1)) : due;
 }
 
@@ -184,9 +187,12 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
         }
         open.has_begun = true;
         open.source = data.self();
-        if (request.action == keyspace_action::list) {
-            open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
-                              request.key, crdt::decode<key_scan::query>(request.argument));
+        if (request.action == keyspace_action::list && request.target == 0) {
+            open.search = key_scan(request.key, crdt::decode<key_scan::query>(request.argument));
+        } else if (request.action == keyspace_action::list) {
+            auto [after, limit] = crdt::decode<key_listing::query>(request.argument);
+            open.search = key_listing(requested_type(shared_, request.target), request.key, std::move(after),
+                                      std::clamp<std::uint64_t>(limit, 1, page_keys_max), page_bytes_max);
         } else if (!request.is_read()) {
             operation_effect effect = carry_out_write(shared_, *shard_.copy(), request);
             open.has_own_delta = effect.has_own_delta;
@@ -282,15 +288,22 @@ codec::keyspace_reply request_server::count(open_request& open) {
 
 bool request_server::read(open_request& open, std::size_t& budget) {
     replication::detail::shard& data = shard_.copy()->data();
-    if (!open.scan) {
+    if (key_listing* const listing = std::get_if<key_listing>(&open.search)) {
+        const std::optional<key_listing::page> page = listing->advance(data.objects(), budget);
+        if (!page) {
+            return false;
+        }
+        open.value = crdt::encode(*page);
+    } else if (key_scan* const scan = std::get_if<key_scan>(&open.search)) {
+        if (!scan->advance(data.objects(), budget)) {
+            return false;
+        }
+        open.value = crdt::encode(scan->found());
+    } else {
         open.value = carry_out(shared_, data.objects(), data.subscribers().changes(),
                                shard_.copy()->companion(), open.request)
                          .value;
         issue_token(open);
-    } else if (open.scan->advance(data.objects(), budget)) {
-        open.value = crdt::encode(open.scan->found());
-    } else {
-        return false;
     }
     return true;
 }

@@ -6,6 +6,7 @@
 
 #include "keyspace/key_scan.hpp"
 #include "keyspace/shard_replica.hpp"
+#include "shard/store/key_listing.hpp"
 
 #include <list>
 #include <optional>
@@ -63,7 +64,7 @@ private:
         std::optional<write_mark> mark = {};
         batch_vector relied_on = {};
         read_tracker::poll poll = {};
-        std::optional<key_scan> scan = {};
+        std::variant<std::monostate, key_scan, key_listing> search = {};
         /// The result, and the text of the token for the reply.
         std::vector<std::byte> value = {};
         std::optional<std::string> token = {};
@@ -79,7 +80,7 @@ private:
     /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the
     /// request has failed.
     [[nodiscard]] std::optional<codec::keyspace_reply> begin(net::monotonic_time now, open_request& open);
-    /// Returns the reply to a request that has begun, once it is ready. `budget` limits the objects of listings.
+    /// Returns the reply to a request that has begun, once it is ready. `budget` limits the steps of listings.
     [[nodiscard]] std::optional<codec::keyspace_reply> finish(net::monotonic_time now, open_request& open,
                                                               std::size_t& budget);
     /// Returns the replicas that have acknowledged the request so far.

@@ -136,6 +136,8 @@ struct keyspace_state {
     std::vector<node_id> unreachable = {};
     /// The number of shards that are receiving their first data; at most keyspace_tuning::moves_max.
     std::size_t moves = 0;
+    /// The steps that listings may still take in this tick. The shards share them, since a listing asks many at once.
+    std::size_t listing_steps = 0;
     std::map<link_id, keyspace_link> links = {};
     /// See codec::keyspace_copies::question.
     std::uint64_t question = 0;

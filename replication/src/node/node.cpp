@@ -11,6 +11,7 @@
 #include "node/backup/kv_restorer.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
+#include "shard/store/key_listing.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -164,29 +165,23 @@ std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
 }
 
-net::task<key_page> node::list_keys(const object_type* type, std::string prefix, std::uint64_t cursor,
-                                    std::size_t limit) const {
+net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
+                                    std::optional<std::string> after, std::size_t limit) const {
     if (limit == 0) {
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
-    constexpr std::size_t examined_per_turn = 4096;
-    key_page page;
-    // A caller that awaits one small page after the other must not keep the loop either.
-    co_await net::next_turn();
-    for (std::size_t examined = 1; (cursor = objects_.table().find_present(cursor)) != no_index;
-         ++examined, ++cursor) {
-        const stored_object& object = objects_.at(cursor);
-        if (&object.type() == type && object.key().starts_with(prefix) &&
-            !object.is_expired(objects_.wall_time())) {
-            if (page.keys.size() == limit) {
-                page.next = cursor;
-                break;
-            }
-            page.keys.emplace_back(object.key());
-        }
-        if (examined % examined_per_turn == 0) {
-            co_await net::next_turn();
-        }
+    constexpr std::size_t steps_per_turn = 4096;
+    key_listing listing(*type, std::move(prefix), std::move(after), limit);
+    std::optional<key_listing::page> found;
+    while (!found) {
+        // This comes first, since a caller that awaits one small page after the other must not keep the loop either.
+        co_await net::next_turn();
+        std::size_t budget = steps_per_turn;
+        found = listing.advance(objects_, budget);
+    }
+    key_page page{std::move(found->first)};
+    if (found->second) {
+        page.next = page.keys.back();
     }
     co_return page;
 }

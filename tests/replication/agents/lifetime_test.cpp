@@ -169,6 +169,18 @@ BOOST_AUTO_TEST_CASE(agents_of_all_tiers_are_listed_once_and_in_pages) {
                 errc::level_not_met));
 }
 
+BOOST_AUTO_TEST_CASE(a_listing_by_prefix_continues_in_the_field_where_a_step_has_ended) {
+    texts all;
+    for (int number = 1000; number < 2000; ++number) {
+        all.push_back("eu/" + std::to_string(number));
+        agent<session> one = node(1).open_agent<session>(all.back());
+        apply(1, number % 10 == 0 ? one.shared.set(1) : one.hits.update(increment));
+    }
+    for (const std::size_t limit : {300U, 10'000U}) {
+        BOOST_TEST((await(1, european_ids(&node(1), limit)) == all));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_deleted_agent_leaves_nothing_behind_and_its_id_can_be_used_again) {
     // The pauses end in different steps of the collection.
     for (const net::nanoseconds pause : {0ms, 5ms, 1500ms, 5000ms, 0ms}) {

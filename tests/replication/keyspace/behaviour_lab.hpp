@@ -40,7 +40,8 @@ public:
     virtual net::task<result<bool>> expire_after(std::string key,
                                                  std::optional<std::chrono::seconds> time) = 0;
     virtual net::task<result<std::optional<std::uint64_t>>> deadline(std::string key) = 0;
-    virtual net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor, std::size_t limit) = 0;
+    virtual net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
+                                             std::size_t limit) = 0;
     virtual subscription on_change(std::string key, event_handler handler) = 0;
     virtual subscription on_prefix(std::string prefix, event_handler handler,
                                    std::function<void()> on_loaded) = 0;
@@ -98,8 +99,9 @@ public:
         co_return result<std::optional<std::uint64_t>>::ok(node_.open<words>(key).deadline());
     }
 
-    net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor, std::size_t limit) override {
-        key_page page = co_await node_.list<words>(prefix, cursor, limit);
+    net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
+                                     std::size_t limit) override {
+        key_page page = co_await node_.list<words>(prefix, after, limit);
         co_return result<key_page>::ok(std::move(page));
     }
 
@@ -176,8 +178,9 @@ public:
         return space.deadline<words>(key, consistency_level::local, request_timeout);
     }
 
-    net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor, std::size_t limit) override {
-        return space.list<words>(prefix, cursor, limit, consistency_level::local, request_timeout);
+    net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
+                                     std::size_t limit) override {
+        return space.list<words>(prefix, after, limit, consistency_level::local, request_timeout);
     }
 
     subscription on_change(std::string key, event_handler handler) override {

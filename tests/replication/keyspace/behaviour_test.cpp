@@ -231,7 +231,7 @@ BOOST_AUTO_TEST_CASE(the_subscriber_of_a_prefix_gets_the_present_objects_and_mis
     });
 }
 
-BOOST_AUTO_TEST_CASE(a_listing_has_each_present_key_once) {
+BOOST_AUTO_TEST_CASE(a_listing_has_each_present_key_once_and_in_order) {
     for_each_kind([](behaviour_lab& lab) {
         std::multiset<std::string> expected;
         for (int number = 0; number < 20; ++number) {
@@ -242,12 +242,12 @@ BOOST_AUTO_TEST_CASE(a_listing_has_each_present_key_once) {
         }
         lab.remove(lab.user, "{t}removed");
         BOOST_TEST(lab.expire_after("{t}expired", 0s));
-        std::multiset<std::string> found;
+        std::vector<std::string> found;
         key_page page;
-        for (int pages = 0; pages == 0 || page.next != 0; ++pages) {
+        for (int pages = 0; pages == 0 || page.next; ++pages) {
             page = lab.await(lab.user, lab.state(lab.user).list("{t", page.next, 3)).value_or_throw();
             BOOST_TEST_REQUIRE((page.keys.size() <= 3 && pages < 8));
-            found.insert(page.keys.begin(), page.keys.end());
+            found.insert(found.end(), page.keys.begin(), page.keys.end());
         }
         BOOST_TEST(found == expected, boost::test_tools::per_element());
     });

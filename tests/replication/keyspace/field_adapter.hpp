@@ -65,10 +65,14 @@ public:
         co_return found;
     }
 
-    net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor, std::size_t limit) override {
-        const auto found = co_await node_.agents().list<note>(prefix, cursors_.at(cursor), limit);
-        cursors_.push_back(found.value.next);
-        const key_page page{found.value.ids, found.value.next.empty() ? 0 : cursors_.size() - 1};
+    net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
+                                     std::size_t limit) override {
+        const std::string cursor = after.value_or("");
+        const auto found = co_await node_.agents().list<note>(prefix, cursor, limit);
+        key_page page{found.value.ids};
+        if (!found.value.next.empty()) {
+            page.next = found.value.next;
+        }
         co_return result<key_page>(found, page);
     }
 
@@ -128,8 +132,7 @@ private:
     }
 
     node& node_;
-    /// The suite's cursors are positions in this list.
-    std::vector<std::string> cursors_{""};
+};
 };
 
 [[nodiscard]] inline state_kind field_kind(bool is_user_a_replica) {

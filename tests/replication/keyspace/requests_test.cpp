@@ -35,6 +35,15 @@ net::task<std::uint64_t> turns_for_requests(state_adapter* state, std::string ke
     co_return here.statistics().turns - before;
 }
 
+net::task<std::uint64_t> turns_for_listing(state_adapter* state, std::string prefix) {
+    const net::loop& here = co_await net::this_loop();
+    const std::uint64_t before = here.statistics().turns;
+    const std::optional<std::string> start;
+    const result<key_page> page = co_await state->list(prefix, start, 100);
+    BOOST_TEST(page.value.keys.size() == 11U);
+    co_return here.statistics().turns - before;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_SUITE(placed_requests_test)
@@ -50,7 +59,7 @@ BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_
     for (const char* const key : {"{t}d", "{t}c", "{t}b", "{t}a"}) {
         BOOST_TEST(lab.add(lab.user, key, "tea", consistency_level::local, &token).is_ok());
     }
-    const key_page first = lab.await(former, lab.state(former).list("{t}", 0, 2)).value_or_throw();
+    const key_page first = lab.await(former, lab.state(former).list("{t}", std::nullopt, 2)).value_or_throw();
     while (lab.state(former).is_replica_of(lab.key)) {
         BOOST_TEST_REQUIRE(lab.ids().size() < 12U);
         lab.add_node();
@@ -59,7 +68,7 @@ BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_
     lab.world.run_for(3s);
     BOOST_TEST(lab.add(former, lab.key, "rum", consistency_level::local, &token).is_ok());
     key_page rest = lab.await(lab.user, lab.state(lab.user).list("{t}", first.next, 9)).value_or_throw();
-    BOOST_TEST((rest.keys.size() == 2 && rest.next == 0));
+    BOOST_TEST((rest.keys.size() == 2 && !rest.next));
     rest.keys.insert(rest.keys.end(), first.keys.begin(), first.keys.end());
     BOOST_TEST(spell(rest.keys) == " {t}a {t}b {t}c {t}d");
     lab.pause();
@@ -217,7 +226,12 @@ BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn
         lab.await(lab.user, unstable::raw(space).call_raw(fill, operation_kind::update, lab.key, {},
                                                           consistency_level::all, 1s, {}));
     BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
-    BOOST_TEST(lab.await(lab.user, lab.state(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
+    BOOST_TEST(lab.await(lab.user, lab.state(lab.user).list("", std::nullopt, 9999)).value.keys.size() ==
+               4200U);
+
+    // The replica has sorted its keys, so it no longer examines all objects.
+    placed_adapter& replica = placed_at(lab, lab.replicas[0]);
+    BOOST_TEST(lab.await(lab.replicas[0], turns_for_listing(&replica, "{t}419")) <= 1U);
 
     std::size_t calls = 0;
     std::vector<subscription> all;

@@ -429,7 +429,8 @@ BOOST_AUTO_TEST_CASE(a_majority_of_the_cluster_is_no_majority_of_a_shard) {
     const std::string shards = lab.shards_on(3);
     BOOST_CHECK_EXCEPTION(lab.await(1, write_backup(*lab[1], "/monday")), std::system_error,
                           names_all({"'carts': " + shards + "; missing nodes: 3"}));
-    const auto page = lab.await(1, lab.carts().list<counter>("", 0, 99, consistency_level::majority, 1s));
+    const auto page =
+        lab.await(1, lab.carts().list<counter>("", std::nullopt, 99, consistency_level::majority, 1s));
     BOOST_TEST(page.reason.starts_with("listing shard " + shards.substr(0, 1)));
 
     const backup_summary saved = lab.await(1, write_backup(*lab[1], "/monday", {.allows_partial = true}));

@@ -158,6 +158,38 @@ net::task<> write_as_admin_client(net::loop* loop, result<>* refusal) {
 
 } // namespace
 
+BOOST_AUTO_TEST_CASE(a_stream_of_some_prefixes_does_not_examine_the_other_objects) {
+    const type_registry types = client_types();
+    object_store objects(types, {1, 1});
+    for (int number = 0; number < 3000; ++number) {
+        objects.edit<words>(std::to_string(number), [](auto set) { set.add("tea"); });
+    }
+    const auto source = std::make_shared<copy_source>(objects, 8192);
+    const std::uint64_t type = types.at<words>().id();
+    const auto steps_of = [](copy_stream stream, std::size_t entries) {
+        constexpr std::size_t window = 1'000'000;
+        int steps = 0;
+        for (; stream.can_send(window); ++steps) {
+            if (const auto frame = stream.next(window)) {
+                entries -= codec::decode<codec::client_objects>(frame->payload(), {}).entries.size();
+            }
+        }
+        BOOST_TEST(entries == 0U);
+        return steps;
+    };
+    topic_set topics;
+    for (const char* const key : {"12", "123", "299"}) {
+        topics.insert({type, key, true});
+        topics.insert({type, key, false});
+    }
+    topics.insert({type, "7", false});
+    BOOST_TEST(steps_of(copy_stream(source, {}, types.ids(), false, topics), 123) > 10);
+    BOOST_TEST(steps_of(copy_stream(source, {}, types.ids(), false, topics), 123) == 1);
+    copy_stream of_replica(source, {});
+    of_replica.select({type, "299", true});
+    BOOST_TEST(steps_of(std::move(of_replica), 11) == 1);
+}
+
 BOOST_AUTO_TEST_CASE(a_copy_equals_the_store_after_any_schedule) {
     for (std::uint64_t seed = 0; seed < 12; ++seed) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);

@@ -7,6 +7,7 @@
 
 #include <set>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -38,13 +39,28 @@ struct event_lab : test_cluster {
         return log.take();
     }
 
-    [[nodiscard]] key_page list(std::string_view prefix, std::uint64_t cursor, std::size_t limit) {
-        return await(at(1), at(1)->list<name_set>(prefix, cursor, limit), 1s);
+    [[nodiscard]] key_page list(std::string_view prefix, const std::optional<std::string>& after,
+                                std::size_t limit, std::size_t id = 1) {
+        return await(at(id), at(id)->list<name_set>(prefix, after, limit), 1s);
     }
 
     type_registry types;
     event_log log;
 };
+
+/// Returns the number of turns in which a node lists the ten counters under a prefix, and subscribes to them.
+net::task<std::uint64_t> turns_for_prefix(node* self, std::string prefix) {
+    const net::loop& here = co_await net::this_loop();
+    const std::uint64_t before = here.statistics().turns;
+    const key_page page = co_await self->list<counter>(prefix);
+    net::event loaded;
+    std::size_t events = 0;
+    const subscription watching =
+        self->on_change<counter>(prefix, [&](const auto&, const auto&) { ++events; }, [&] { loaded.set(); });
+    co_await loaded.wait();
+    BOOST_TEST((page.keys.size() == 10 && events == 10));
+    co_return here.statistics().turns - before;
+}
 
 } // namespace
 
@@ -79,7 +95,7 @@ BOOST_FIXTURE_TEST_CASE(a_renewal_that_arrives_after_the_expiry_adds_the_object_
     BOOST_TEST(events_after(100ms) == "added +bob");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_listing_has_each_lasting_object_once, event_lab) {
+BOOST_FIXTURE_TEST_CASE(a_listing_has_each_lasting_object_once_and_in_order_on_any_node, event_lab) {
     put(1, "user:removed").remove();
     put(1, "user:expired").expire_after(0s);
     at(1)->open<crdt::grow_counter>("user:counter").update([](auto count) { count.increment(); });
@@ -88,20 +104,54 @@ BOOST_FIXTURE_TEST_CASE(a_listing_has_each_lasting_object_once, event_lab) {
         put(1, *expected.insert("user:" + std::to_string(number)));
         put(1, "other:" + std::to_string(number));
     }
-    std::multiset<std::string> listed;
+    world.run_for(100ms);
+    std::vector<std::string> listed;
     key_page page;
     do {
-        page = list("user:", page.next, 10);
+        page = list("user:", page.next, 10, 1 + listed.size() / 10);
         BOOST_REQUIRE(page.keys.size() == 10U);
-        listed.insert(page.keys.begin(), page.keys.end());
+        listed.insert(listed.end(), page.keys.begin(), page.keys.end());
         // Other objects take the places of erased ones between the pages.
         at(1)->open<name_set>(page.keys.back()).remove();
         world.run_for(5s);
         put(1, "other:" + page.keys.back());
-    } while (page.next != 0);
-    BOOST_TEST(listed == expected);
-    BOOST_TEST(list("nobody", 0, 10).keys.empty());
-    BOOST_TEST(list("user:", ~std::uint64_t{0}, 10).keys.empty());
+    } while (page.next);
+    BOOST_TEST(listed == expected, boost::test_tools::per_element());
+    BOOST_TEST(list("nobody", std::nullopt, 10).keys.empty());
+    BOOST_TEST(list("user:", "v", 10).keys.empty());
+}
+
+BOOST_FIXTURE_TEST_CASE(the_empty_key_neither_ends_a_listing_nor_is_missed, event_lab) {
+    put(1, "a");
+    put(1, "");
+    const key_page first = list("", std::nullopt, 1);
+    BOOST_TEST((first.keys == std::vector<std::string>{""} && first.next));
+    const key_page second = list("", first.next, 1);
+    BOOST_TEST((second.keys == std::vector<std::string>{"a"} && !second.next));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_prefix_costs_no_turns_for_other_keys_and_its_index_counts_as_memory, test_cluster) {
+    test_node& one = add();
+    world.run_for(2s);
+    const auto fill = [&](const std::string& prefix, int count) {
+        for (int number = 0; number < count; ++number) {
+            one->open<counter>(prefix + std::to_string(number)).update([](auto total) { total.increment(); });
+        }
+        world.run_for(2s);
+    };
+    const auto bytes = [&] {
+        fill("cart:ann:", 1);
+        return std::ranges::max(one->status().memory.types, {}, &type_memory::bytes).bytes;
+    };
+    fill("cart:ann:", 10);
+    fill("user:", 1000);
+    const std::size_t unsorted_bytes = bytes();
+    const std::uint64_t first = await(one, turns_for_prefix(&*one, "cart:ann:"));
+    BOOST_TEST(bytes() - unsorted_bytes == 1010U * 6);
+    const std::uint64_t few = await(one, turns_for_prefix(&*one, "cart:ann:"));
+    BOOST_TEST(first > few, "the keys are sorted in steps");
+    fill("visitor:", 20'000);
+    BOOST_TEST(await(one, turns_for_prefix(&*one, "cart:ann:")) == few);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_client_reports_events_and_expiry_without_its_member, event_lab) {

@@ -8,6 +8,7 @@
 #include "../../net/random_seed.hpp"
 #include "../event_log.hpp"
 #include "shard/store/change_feed.hpp"
+#include "shard/store/key_listing.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -405,6 +406,38 @@ BOOST_FIXTURE_TEST_CASE(subscribers_of_prefixes_miss_nothing_that_happens_during
         }
         BOOST_TEST((each.sets == expected && each.loads == 1));
     }
+}
+
+BOOST_FIXTURE_TEST_CASE(subscribers_that_want_most_objects_make_the_store_sort_no_keys, bench) {
+    add("a:1", "ann");
+    add("b:1", "bob");
+    const subscription all = watch_prefix("", log.recorder(true));
+    std::string found;
+    const subscription some =
+        changes.follow({.type = &types.at<text_set>(),
+                        .key = "a:",
+                        .is_prefix = true,
+                        .snapshot = [](const stored_object&) { return std::unique_ptr<object_delta>(); },
+                        .examines_all = true},
+                       [&](const detail::shared_patch& patch) { found += patch->key; });
+    BOOST_TEST(events_at(1) == "a:1 added +ann; b:1 added +bob");
+    BOOST_TEST(found == "a:1");
+    BOOST_TEST(!objects.table().has_order(types.at<text_set>()));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_listing_skips_removed_objects_in_steps, bench) {
+    for (int key = 100; key < 200; ++key) {
+        add(std::to_string(key), "ann");
+        open<text_set>(std::to_string(key)).remove();
+    }
+    add("1:", "ann");
+    std::size_t budget = 10'000;
+    BOOST_TEST(key_listing(types.at<text_set>(), "2", std::nullopt, 1).advance(objects, budget).has_value());
+    key_listing listing(types.at<text_set>(), "1", std::nullopt, 1);
+    budget = 60;
+    BOOST_TEST(!listing.advance(objects, budget));
+    budget = 60;
+    BOOST_TEST((listing.advance(objects, budget) == key_listing::page({"1:"}, false)));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_subscription_in_the_middle_of_a_round_gets_only_later_changes, bench) {

@@ -243,15 +243,14 @@ public:
         return read_deadline(type_of<T>(), std::move(key), wanted, timeout, extras);
     }
 
-    /// Like node::list(), but a cursor is valid on all nodes and at any time. The level and the timeout apply to each
-    /// shard. A failure names the shard; try the same cursor again. A page examines all objects of the shards that it
-    /// reaches, so prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing
-    /// ascend, and one that was rounded down skips no key.
+    /// Like node::list(). A page merges the keys of all shards, or asks only one if the prefix contains a tag. The level
+    /// and the timeout apply to each request to a shard. A failure names the shard; try the same page again. A listing
+    /// waits for a token, but does not extend it.
     template <replication::detail::checked_crdt T>
-    [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor,
+    [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
                                                    std::size_t limit, consistency_level wanted,
                                                    net::nanoseconds timeout, request_options extras = {}) {
-        return list_raw(&type_of<T>(), std::move(prefix), cursor, limit, wanted, timeout, extras);
+        return list_raw(&type_of<T>(), std::move(prefix), std::move(after), limit, wanted, timeout, extras);
     }
 
     /// Returns the object in this node's copy of its shard, which may be incomplete (see status()). Returns null if

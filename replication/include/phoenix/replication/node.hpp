@@ -153,13 +153,14 @@ public:
     }
 
     /// Returns up to `limit` keys that begin with `prefix`, of objects of type T that are neither removed nor expired.
-    /// `cursor` is 0, or key_page::next of the previous page. The order is arbitrary. An object that exists during the
-    /// whole listing appears exactly once. A listing examines all objects of the node, some thousands in each turn.
+    /// They ascend by their bytes, and are above `after`: pass key_page::next of the previous page, from any node. An
+    /// object that exists during the whole listing appears exactly once. The first use of a prefix with T sorts the keys
+    /// of T, in short steps; from then on, a page costs in proportion to its keys (docs/guides/events.md).
     /// Throws like open(), and errc::invalid_options if `limit` is 0.
     template <detail::checked_crdt T>
-    [[nodiscard]] net::task<key_page> list(std::string_view prefix, std::uint64_t cursor = 0,
-                                           std::size_t limit = 1000) {
-        return list_keys(&type_of<T>(), std::string(prefix), cursor, limit);
+    [[nodiscard]] net::task<key_page>
+    list(std::string_view prefix, std::optional<std::string> after = std::nullopt, std::size_t limit = 1000) {
+        return list_keys(&type_of<T>(), std::string(prefix), std::move(after), limit);
     }
 
     /// Opens a room of entries that disappear with the node that made them.
@@ -333,7 +334,7 @@ private:
     }
 
     [[nodiscard]] net::task<key_page> list_keys(const object_type* type, std::string prefix,
-                                                std::uint64_t cursor, std::size_t limit) const;
+                                                std::optional<std::string> after, std::size_t limit) const;
     friend net::task<result<acknowledgements>>
     detail::acknowledge_writes(node*, std::uint64_t, bool, const consistency_level&, net::nanoseconds);
     friend net::task<result<>> detail::acquire_rights(node*, const object_type&, std::string, std::int64_t,

@@ -46,8 +46,8 @@ class node;
 /// One page of node::list() or keyspace::list().
 struct key_page {
     std::vector<std::string> keys = {};
-    /// The cursor of the next page; 0 after the last page. That of node::list() is valid until the node stops.
-    std::uint64_t next = 0;
+    /// The argument `after` for the next page, which is the last of `keys`; nothing after the last page.
+    std::optional<std::string> next = {};
 };
 
 namespace detail {

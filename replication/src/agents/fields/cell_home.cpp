@@ -43,6 +43,7 @@ constexpr std::size_t concurrent_scans = 8;
             }
             cells.copy = page.value.copy;
             cells.next = page.value.next;
+            cells.last_key = page.value.last_key;
             co_await net::next_turn();
         } while (cells.next != 0);
     }

@@ -113,6 +113,8 @@ struct cell_scan {
     /// These two repeat the previous page. Another copy starts from the beginning.
     crdt::replica_id copy = {};
     std::uint64_t next = 0;
+    /// So does this. A search with a prefix continues above this key of a cell, at any copy.
+    std::string last_key = {};
 };
 
 struct cell_page {
@@ -120,8 +122,9 @@ struct cell_page {
 
     std::vector<std::string> keys = {};
     crdt::replica_id copy = {};
-    /// 0 after the last page.
+    /// 0 after the last page. Otherwise an index in the store; in a search with a prefix, the number of pages so far.
     std::uint64_t next = 0;
+    std::string last_key = {};
 };
 
 } // namespace phoenix::replication::agents::detail

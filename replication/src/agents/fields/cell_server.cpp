@@ -3,6 +3,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "agents/fields/value_register.hpp"
+#include "shard/store/prefix_walk.hpp"
 
 #include <fmt/format.h>
 
@@ -19,6 +20,51 @@ constexpr std::size_t borrowers_max = 1024;
 /// A step is the look at one key. Decoding a cell counts as several.
 constexpr std::size_t scan_steps_max = 4096;
 constexpr std::size_t steps_per_decoding = 4;
+
+using fields_by_name = std::map<std::string_view, const field_definition*>;
+
+/// Adds a cell to the page if it has a value, and a conflict if that is wanted.
+void offer_to_page(const stored_object& cell, const field_definition& field, const cell_scan& wanted,
+                   std::uint64_t now, cell_page& page) {
+    const value_rules& rules = field.values;
+    const cell_type::summary found = field.cells->summarize(cell);
+    if (!found.is_empty && now < found.deadline &&
+        (!wanted.wants_conflicts || (rules.may_conflict() && !resolve(cell, rules).conflict.empty()))) {
+        page.keys.emplace_back(cell.key());
+    }
+}
+
+/// Searches the fields in the order of their names, and the cells of each in the order of their ids.
+[[nodiscard]] cell_page scan_prefix(const object_store& store, const fields_by_name& fields,
+                                    const cell_scan& wanted) {
+    cell_page page{.copy = store.self()};
+    const std::uint64_t now = store.wall_time();
+    std::size_t budget = scan_steps_max;
+    const std::string_view resumed = field_slot::field_in(wanted.last_key);
+    for (auto next = fields.lower_bound(resumed); next != fields.end(); ++next) {
+        const auto& [name, field] = *next;
+        if (!field->has_cells()) {
+            continue;
+        }
+        const std::string after = name == resumed ? wanted.last_key : field_slot::key_of(name, wanted.after);
+        prefix_walk walk =
+            prefix_walk::ascending(*field->stored, field_slot::key_of(name, wanted.prefix), after);
+        const stored_object* cell = nullptr;
+        while ((cell = walk.next(store.table(), budget)) != nullptr &&
+               (wanted.before.empty() || field_slot::agent_in(cell->key()) < wanted.before)) {
+            if (!cell->is_removed()) {
+                budget -= std::min(budget, steps_per_decoding);
+                offer_to_page(*cell, *field, wanted, now, page);
+            }
+        }
+        if (cell == nullptr && !walk.is_done()) {
+            page.next = wanted.next + 1;
+            page.last_key = walk.after().value_or(after);
+            break;
+        }
+    }
+    return page;
+}
 
 [[nodiscard]] cell_version version_in(const object_store& store, const stored_object* found) noexcept {
     return {store.self(), found != nullptr ? found->changed() : 0, store.changes(),
@@ -178,11 +224,15 @@ cell_version cell_server::commit(object_store& store, std::string_view key, cons
 }
 
 cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) const {
-    std::map<std::string_view, const field_definition*> fields;
+    fields_by_name fields;
     for (const std::string& name : wanted.fields) {
         if (const field_definition* const field = schema_.find_field(name)) {
             fields.emplace(name, field);
         }
+    }
+    // Backups and searches for conflicts have no prefix, and must not make the store sort its keys.
+    if (!wanted.prefix.empty()) {
+        return scan_prefix(store, fields, wanted);
     }
     cell_page page{.copy = store.self()};
     const std::uint64_t now = store.wall_time();
@@ -195,18 +245,12 @@ cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) 
         const stored_object& object = store.at(index);
         const auto field = fields.find(field_slot::field_in(object.key()));
         const std::string_view id = field_slot::agent_in(object.key());
-        if (field == fields.end() || field->second->stored != &object.type() ||
-            !id.starts_with(wanted.prefix) || id <= wanted.after ||
+        if (field == fields.end() || field->second->stored != &object.type() || id <= wanted.after ||
             (!wanted.before.empty() && id >= wanted.before)) {
             continue;
         }
         steps += steps_per_decoding;
-        const value_rules& rules = field->second->values;
-        const cell_type::summary found = field->second->cells->summarize(object);
-        if (!found.is_empty && now < found.deadline &&
-            (!wanted.wants_conflicts || (rules.may_conflict() && !resolve(object, rules).conflict.empty()))) {
-            page.keys.emplace_back(object.key());
-        }
+        offer_to_page(object, *field->second, wanted, now, page);
     }
     return page;
 }

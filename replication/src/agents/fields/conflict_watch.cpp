@@ -32,19 +32,18 @@ void conflict_watch::follow_copies() {
         cells.changes.end();
         cells.open.clear();
         if (store != nullptr) {
-            // The patches only name the cells to look at, so they need no copies of them.
-            cells.changes =
-                cells.home.changes()->follow({.type = cells.field.stored,
-                                              .key = field_slot::key_of(cells.field.name, {}),
-                                              .is_prefix = true,
-                                              .wants_expiry = true,
-                                              .snapshot =
-                                                  [](const stored_object&) {
-                                                      return std::unique_ptr<object_delta>();
-                                                  }},
-                                             [this, &cells](const replication::detail::shared_patch& patch) {
-                                                 examine(cells, patch->key);
-                                             });
+            // The patches only name the cells to look at, so they need no copies of them. A program
+            // that uses no prefixes itself must not pay for an order of its keys.
+            cells.changes = cells.home.changes()->follow(
+                {.type = cells.field.stored,
+                 .key = field_slot::key_of(cells.field.name, {}),
+                 .is_prefix = true,
+                 .wants_expiry = true,
+                 .snapshot = [](const stored_object&) { return std::unique_ptr<object_delta>(); },
+                 .examines_all = true},
+                [this, &cells](const replication::detail::shared_patch& patch) {
+                    examine(cells, patch->key);
+                });
         }
     }
 }

@@ -80,8 +80,8 @@ net::task<> keyspace_backup::save_shard(std::uint32_t shard, consistency_level l
     const request_options extras{.token = seen, .shard = shard};
     std::uint64_t cursor = 0;
     do {
-        const result<key_page> page = co_await raw_keyspace::of(space_).list_raw(
-            nullptr, all, cursor, page_keys, level, backup_timeout, extras);
+        const result<scan_page> page =
+            co_await raw_keyspace::of(space_).scan_raw(all, cursor, page_keys, level, backup_timeout, extras);
         page.throw_if_failed();
         for (std::span<const std::string> rest = page.value.keys; !rest.empty();) {
             const std::size_t saved = co_await save_some(rest, level, out, seen);

@@ -46,21 +46,30 @@ void copy_stream::deselect(copy_topic topic) {
     }
 }
 
-void copy_stream::step_in_topic() {
+const stored_object* copy_stream::next_in(const copy_topic& topic, std::size_t& budget) {
     const object_store& objects = source_->objects();
-    const copy_topic& topic = unsent_topics_.front();
-    // A topic stays in the queue until the step after its last object, when that object has been sent.
-    if (topic_position_ >= (topic.is_prefix ? objects.indices() : 1)) {
-        unsent_topics_.pop_front();
-        topic_position_ = 0;
-        is_frame_due_ = true;
-        return;
+    const object_type& type = *objects.types().find(topic.type);
+    const bool has_begun = search_.has_value();
+    if (!has_begun) {
+        search_ = prefix_walk::in_any_order(type, topic.key);
     }
-    const stored_object* const object =
-        topic.is_prefix ? objects.table().find_at(topic_position_)
-                        : objects.find_object(*objects.types().find(topic.type), topic.key);
-    ++topic_position_;
-    if (object == nullptr || !topic.covers(object->type().id(), object->key())) {
+    const stored_object* const object = topic.is_prefix ? search_->next(objects.table(), budget)
+                                        : has_begun     ? nullptr
+                                                        : objects.find_object(type, topic.key);
+    if (topic.is_prefix ? search_->is_done() : object == nullptr) {
+        search_.reset();
+    }
+    return object;
+}
+
+void copy_stream::step_in_topic(std::size_t& budget) {
+    const stored_object* const object = next_in(unsent_topics_.front(), budget);
+    // A topic stays in the queue until the step after its last object, when that object has been sent.
+    if (!search_) {
+        unsent_topics_.pop_front();
+        is_frame_due_ = true;
+    }
+    if (object == nullptr) {
         return;
     }
     if (const std::uint64_t version = version_of(object->type(), object->key()); version != 0) {
@@ -85,7 +94,7 @@ std::uint64_t copy_stream::version_of(const object_type& type, std::string_view 
     return 0;
 }
 
-void copy_stream::step(const admission& admit) {
+void copy_stream::step(const admission& admit, std::size_t& budget) {
     // Erasures go first, since an object with the same key may have been created since.
     if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
         if (sliced_ && sliced_->type == erased->type && sliced_->key == erased->key) {
@@ -98,11 +107,26 @@ void copy_stream::step(const admission& admit) {
         return;
     }
     if (!unsent_topics_.empty() && !sliced_) {
-        return step_in_topic();
+        return step_in_topic(budget);
     }
     if (!pass_) {
         pass_ = pass{source_->objects().changes(), source_->objects().indices(),
                      source_->changed_since(covered_)};
+        if (!is_complete_ && selected_) {
+            pass_->indices.emplace();
+            pass_->topics = selected_->without_overlaps();
+        }
+    }
+    if (!pass_->topics.empty() && pass_->position == pass_->indices->size()) {
+        const stored_object* const object = next_in(pass_->topics.back(), budget);
+        if (!search_) {
+            pass_->topics.pop_back();
+        }
+        if (object == nullptr || object->index() >= pass_->end) {
+            return;
+        }
+        pass_->indices->assign(1, static_cast<std::uint32_t>(object->index()));
+        pass_->position = 0;
     }
     const std::size_t index = next_index(*pass_);
     if (index == no_index) {
@@ -224,9 +248,10 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
     const std::size_t steps_max = std::min<std::size_t>(copy_steps_max, bounds_.entries_max);
     codec::client_objects message;
     std::size_t bytes = codec::client_objects::fixed_bytes;
-    for (std::size_t steps = 0; steps < steps_max && bytes < target && has_work(); ++steps) {
+    std::size_t budget = copy_steps_max;
+    for (std::size_t steps = 0; steps < steps_max && budget > 0 && bytes < target && has_work(); ++steps) {
         if (!entry_) {
-            step(admit);
+            step(admit, budget);
         }
         if (!entry_) {
             continue;

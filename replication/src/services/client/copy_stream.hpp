@@ -15,6 +15,7 @@
 
 #include "services/client/copy_source.hpp"
 #include "services/client/topic_set.hpp"
+#include "shard/store/prefix_walk.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -91,6 +92,8 @@ private:
         std::optional<std::vector<std::uint32_t>> indices;
         /// The next index in `places`, or the next place of the search.
         std::size_t position = 0;
+        /// The first pass over a selection takes its `indices`, one at a time, from the last of these topics.
+        std::vector<copy_topic> topics = {};
     };
 
     struct unsent_entry {
@@ -117,10 +120,12 @@ private:
 
     /// Returns the id of the latest version that the client reads; 0 if it does not want the object.
     [[nodiscard]] std::uint64_t version_of(const object_type& type, std::string_view key) const;
+    /// Returns the next object of a topic. Returns null if `budget` is spent, or at the end, where it resets `search_`.
+    [[nodiscard]] const stored_object* next_in(const copy_topic& topic, std::size_t& budget);
     /// Visits one object for the first of `unsent_topics_`, which may set `entry_`.
-    void step_in_topic();
-    /// Visits one erasure or object, which may set `entry_`.
-    void step(const admission& admit);
+    void step_in_topic(std::size_t& budget);
+    /// Visits one erasure or object, which may set `entry_`. `budget` limits the search for the objects of topics.
+    void step(const admission& admit, std::size_t& budget);
     /// Returns no_index at the end of the pass.
     [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
     void visit(const stored_object& object);
@@ -144,8 +149,8 @@ private:
     /// Empty if the client wants all objects of its types.
     std::optional<topic_set> selected_;
     std::deque<copy_topic> unsent_topics_;
-    /// The progress of the search for the first of these topics.
-    std::size_t topic_position_ = 0;
+    /// The progress of next_in(). For a topic that is no prefix, it only says that the object was returned.
+    std::optional<prefix_walk> search_;
     std::optional<pass> pass_;
     std::optional<unsent_entry> entry_;
     std::optional<sliced_object> sliced_;

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -47,6 +48,23 @@ public:
                std::ranges::any_of(prefix_lengths_, [&](const auto& each) {
                    return topics_.contains(std::tuple(type, true, key.substr(0, each.first)));
                });
+    }
+
+    /// Returns topics that cover each selected object once.
+    [[nodiscard]] std::vector<copy_topic> without_overlaps() const {
+        std::vector<copy_topic> found;
+        for (const auto& entry : topics_) {
+            const copy_topic topic{std::get<0>(entry), std::get<2>(entry), std::get<1>(entry)};
+            const auto is_wider = [&](const auto& each) {
+                return each.first < topic.key.size() + (topic.is_prefix ? 0 : 1) &&
+                       topics_.contains(
+                           std::tuple(topic.type, true, std::string_view(topic.key).substr(0, each.first)));
+            };
+            if (std::ranges::none_of(prefix_lengths_, is_wider)) {
+                found.push_back(topic);
+            }
+        }
+        return found;
     }
 
     [[nodiscard]] std::size_t size() const noexcept { return topics_.size(); }

@@ -1,5 +1,7 @@
 #include "shard/gc/memory_census.hpp"
 
+#include "shard/store/key_order.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
@@ -144,14 +146,18 @@ void memory_census::account::track(const stored_object& object) noexcept {
     net::driver& clock = census_->loop_.backend();
     try {
         if (sizes_[object.index()] * size_unit_bytes < timed_bytes_min || object.is_removed()) {
-            record(object.index(), memory_of(object));
+            record(object.index(), measure(object));
         } else if (const net::monotonic_time began = clock.now(); began >= census_->tracking_due_) {
-            record(object.index(), memory_of(object));
+            record(object.index(), measure(object));
             census_->tracking_due_ = net::later(began, pause_per_pass * (clock.now() - began));
         }
     } catch (const std::exception&) {
         // The next pass measures the object.
     }
+}
+
+std::size_t memory_census::account::measure(const stored_object& object) const {
+    return memory_of(object) + (objects_.table().has_order(object.type()) ? key_order::object_bytes : 0);
 }
 
 void memory_census::account::erasing(const stored_object& object) noexcept {
@@ -162,7 +168,7 @@ void memory_census::account::erasing(const stored_object& object) noexcept {
 
 void memory_census::account::packed(const stored_object& object) noexcept {
     if (sizes_[object.index()] != 0) {
-        record(object.index(), memory_of(object));
+        record(object.index(), measure(object));
     }
 }
 
@@ -241,7 +247,7 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
 }
 
 std::size_t memory_census::count(account& owner, const stored_object& object, std::uint64_t cluster_time) {
-    const std::size_t bytes = memory_of(object);
+    const std::size_t bytes = owner.measure(object);
     type_total& total = pass_.types[object.type().id()];
     ++total.objects;
     total.bytes += bytes;

@@ -55,6 +55,8 @@ public:
         void observe();
         void close() noexcept;
         void track(const stored_object& object) noexcept;
+        /// Returns memory_of() the object, plus its part of a key_order.
+        [[nodiscard]] std::size_t measure(const stored_object& object) const;
         /// A size of 0 drops the entry.
         void record(std::size_t index, std::size_t bytes);
 

@@ -9,7 +9,7 @@ namespace phoenix::replication {
 namespace {
 
 // Bounds for the work at the beginning of one round.
-constexpr std::size_t scanned_per_round = 4096;
+constexpr std::size_t scan_steps_per_round = 4096;
 constexpr std::size_t copied_per_round = 256;
 constexpr std::size_t expiries_per_round = 512;
 
@@ -58,7 +58,8 @@ subscription change_feed::subscribe(change_callback callback, bool also_here) {
         return to_changes_elsewhere_.add(std::move(callback));
     }
     // A search without a type finds the deadlines of the present objects.
-    const auto search = std::make_shared<scan>(scan{.began = objects_->wall_time()});
+    const auto search =
+        std::make_shared<scan>(scan{.known = prefix_walk::by_index(nullptr), .began = objects_->wall_time()});
     if (objects_->size() > 0) {
         scans_.push_back(search);
         wake_();
@@ -85,11 +86,14 @@ subscription change_feed::follow(detail::follow_request request, detail::patch_c
                 }
             });
     }
-    const auto search = std::make_shared<scan>(scan{std::move(request)});
+    const prefix_walk walk = request.examines_all ? prefix_walk::by_index(request.type, request.key)
+                                                  : prefix_walk::in_any_order(*request.type, request.key);
+    const auto search = std::make_shared<scan>(scan{.known = walk, .request = std::move(request)});
     scans_.push_back(search);
     wake_();
     return followed.followers.add([search, callback = std::move(callback)](const notification& next) {
-        if (next.only_for != nullptr ? next.only_for == search : next.index < search->known_below) {
+        if (next.only_for != nullptr ? next.only_for == search
+                                     : search->known.has_passed(next.index, next.key)) {
             callback(next.patch);
         }
     });
@@ -409,8 +413,10 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
     // The subscriber skips this round's changes of the objects that are found now, because their copies include them.
     due_calls_.emplace(due_calls_.begin(), [this, weak = std::weak_ptr(search)] {
         if (const std::shared_ptr<scan> alive = weak.lock()) {
-            alive->known_below = alive->cursor;
-            if (alive->cursor != no_index) {
+            if (std::optional<prefix_walk> advanced = std::exchange(alive->advanced, std::nullopt)) {
+                alive->known = *std::move(advanced);
+            }
+            if (!alive->known.is_done()) {
                 scans_.push_back(weak);
             } else if (alive->request.on_loaded) {
                 alive->request.on_loaded();
@@ -418,22 +424,24 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
         }
     });
     const detail::follow_request& request = search->request;
-    const std::size_t end = std::min(search->cursor + scanned_per_round, objects_->indices());
+    // If this step throws, the next round repeats it.
+    prefix_walk cursor = search->known;
     std::vector<notification> found;
-    std::size_t index = search->cursor;
-    for (; index < end && found.size() < copied_per_round; ++index) {
-        const stored_object* const object = objects_->table().find_at(index);
-        if (object != nullptr && request.type == nullptr) {
+    for (std::size_t budget = scan_steps_per_round; found.size() < copied_per_round;) {
+        const stored_object* const object = cursor.next(objects_->table(), budget);
+        if (object == nullptr) {
+            break;
+        }
+        if (request.type == nullptr) {
             track_deadline(*object, search->began);
-        } else if (object != nullptr && &object->type() == request.type &&
-                   object->key().starts_with(request.key)) {
-            objects_->set_watched(index, true);
+        } else {
+            objects_->set_watched(object->index(), true);
             const std::uint64_t now = time_for(*object);
             auto patch = std::make_shared<detail::object_patch>(detail::object_patch{
                 std::string(object->key()), request.snapshot(*object), true, {}, now, now});
             found.push_back({.type = request.type,
                              .key = crdt::short_string(object->key()),
-                             .index = index,
+                             .index = object->index(),
                              .time = now,
                              .patch = std::move(patch),
                              .only_for = search});
@@ -441,7 +449,7 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
     }
     // The copies come last, since the round may erase an earlier object with the same key.
     due_.insert(due_.begin(), std::move_iterator(found.rbegin()), std::move_iterator(found.rend()));
-    search->cursor = index < objects_->indices() ? index : no_index;
+    search->advanced = std::move(cursor);
 }
 
 void change_feed::notify(const notification& next, const error_handler& failed) {

@@ -18,6 +18,7 @@
 #include <phoenix/replication/events.hpp>
 
 #include "base/callback_list.hpp"
+#include "shard/store/prefix_walk.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -96,13 +97,13 @@ public:
 private:
     /// A subscriber of a prefix, for which the feed searches the store.
     struct scan {
+        /// The subscriber got all objects that this walk has passed before the present round.
+        prefix_walk known;
+        /// The same walk after the step of the present round, if it has had one.
+        std::optional<prefix_walk> advanced = {};
         detail::follow_request request = {};
         /// The cluster time of the subscription.
         std::uint64_t began = 0;
-        /// The store index at which the search continues; `no_index` after its end.
-        std::size_t cursor = 0;
-        /// The subscriber got all objects below this index before the present round.
-        std::size_t known_below = 0;
     };
 
     /// Consecutive changes of one object. The object may be erased before they are delivered.

@@ -821,6 +821,7 @@ bool object_store::dismantle_some(std::size_t& next) {
     if (next >= objects_.indices() || !pending_.empty()) {
         return false;
     }
+    objects_.drop_orders();
     const crdt::reclaimer::scope deferring(reclaimer_);
     for (const std::size_t end = next + objects_per_step; next < end; ++next) {
         if (stored_object* const found = objects_.find_at(next)) {

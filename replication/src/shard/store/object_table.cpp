@@ -3,6 +3,7 @@
 #include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "shard/store/key_order.hpp"
 #include "shard/store/packed_object.hpp"
 
 #include <algorithm>
@@ -10,6 +11,10 @@
 #include <utility>
 
 namespace phoenix::replication {
+
+object_table::object_table() = default;
+
+object_table::~object_table() = default;
 
 std::uint64_t object_table::hash_of(const object_type& type, std::string_view key) noexcept {
     return crdt::detail::hash_text(key) ^ type.id();
@@ -94,6 +99,9 @@ void object_table::add(std::size_t index, handle place) noexcept {
     recent_ = &at(index);
     recent_->index_ = static_cast<std::uint32_t>(index);
     by_name_.insert(hash_of(recent_->type(), recent_->key()), recent_->index_);
+    for (key_order& each : orders_) {
+        each.created(*recent_);
+    }
 }
 
 unpacked_object& object_table::create(const object_type& type, std::string_view key) {
@@ -128,6 +136,9 @@ bool object_table::is_unused(std::size_t page_index) const noexcept {
 
 void object_table::erase(stored_object& gone) noexcept {
     const std::size_t index = gone.index();
+    for (key_order& each : orders_) {
+        each.erasing(gone);
+    }
     set_removed(gone, false);
     by_name_.erase(hash_of(gone.type(), gone.key()), gone.index_);
     recent_ = nullptr;
@@ -262,6 +273,20 @@ std::size_t object_table::find_present(std::size_t from) const noexcept {
 
 std::size_t object_table::find_removed(std::size_t from) const noexcept {
     return find_bit(from, [](const group& each) { return each.removed; });
+}
+
+key_order& object_table::order_of(const object_type& type) const {
+    const auto found =
+        std::ranges::find_if(orders_, [&](const key_order& each) { return &each.type() == &type; });
+    return found != orders_.end() ? *found : orders_.emplace_back(*this, type);
+}
+
+bool object_table::has_order(const object_type& type) const noexcept {
+    return std::ranges::any_of(orders_, [&](const key_order& each) { return &each.type() == &type; });
+}
+
+void object_table::drop_orders() noexcept {
+    orders_.clear();
 }
 
 } // namespace phoenix::replication

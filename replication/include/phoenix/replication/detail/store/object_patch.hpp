@@ -75,6 +75,8 @@ struct follow_request {
     std::unique_ptr<object_delta> (*snapshot)(const stored_object&) = nullptr;
     /// Called once all objects under the prefix have had their first patch. May be empty.
     std::function<void()> on_loaded = {};
+    /// Finds the objects under the prefix by examining all objects, so that their keys need not be kept in order.
+    bool examines_all = false;
 };
 
 // These two call change_feed, whose header is not installed.

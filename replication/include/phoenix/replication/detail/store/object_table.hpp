@@ -25,10 +25,16 @@ namespace phoenix::replication {
 /// The index that a search returns if it finds nothing.
 inline constexpr std::size_t no_index = std::numeric_limits<std::size_t>::max();
 
+class key_order;
 struct packed_contents;
 
 class object_table {
 public:
+    object_table();
+    object_table(const object_table&) = delete;
+    object_table& operator=(const object_table&) = delete;
+    ~object_table();
+
     [[nodiscard]] std::size_t size() const noexcept { return by_name_.size(); }
 
     /// One more than the highest index in use.
@@ -162,6 +168,13 @@ public:
     [[nodiscard]] std::size_t find_present(std::size_t from) const noexcept;
     [[nodiscard]] std::size_t find_removed(std::size_t from) const noexcept;
 
+    // --- A type has an order of its keys only after its first use, since that slows each creation and erasure.
+
+    /// The result may not be built yet, and is valid until the next call.
+    [[nodiscard]] key_order& order_of(const object_type& type) const;
+    [[nodiscard]] bool has_order(const object_type& type) const noexcept;
+    void drop_orders() noexcept;
+
     [[nodiscard]] static std::uint64_t hash_of(const object_type& type, std::string_view key) noexcept;
 
 private:
@@ -222,6 +235,7 @@ private:
     /// All groups before this one are full.
     std::size_t first_free_ = 0;
     crdt::detail::hash_index<std::uint32_t> by_name_;
+    mutable std::vector<key_order> orders_;
     /// The object that was found last, or null. Callers often read an object and then change it.
     mutable stored_object* recent_ = nullptr;
     std::uint64_t rebuilds_ = 0;
