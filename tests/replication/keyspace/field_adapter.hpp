@@ -133,7 +133,6 @@ private:
 
     node& node_;
 };
-};
 
 [[nodiscard]] inline state_kind field_kind(bool is_user_a_replica) {
     return {is_user_a_replica ? "a field, on a replica" : "a field, on another node",

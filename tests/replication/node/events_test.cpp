@@ -132,6 +132,8 @@ BOOST_FIXTURE_TEST_CASE(the_empty_key_neither_ends_a_listing_nor_is_missed, even
 
 BOOST_FIXTURE_TEST_CASE(a_prefix_costs_no_turns_for_other_keys_and_its_index_counts_as_memory, test_cluster) {
     test_node& one = add();
+    one.types = {};
+    one.types.add<counter>();
     world.run_for(2s);
     const auto fill = [&](const std::string& prefix, int count) {
         for (int number = 0; number < count; ++number) {
