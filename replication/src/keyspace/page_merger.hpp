@@ -45,7 +45,7 @@ public:
     /// Notes that a shard has further keys, after it has answered with `count` keys up to `last`.
     void resume(const question& answered, std::size_t count, std::string last);
 
-    /// Moves up to `count` keys of the complete page into `page`. Returns true after the last, and sets its `next` then.
+    /// Moves up to `count` keys of the complete page into `page`. After the last, sets `next` and returns true.
     [[nodiscard]] bool move_keys(key_page& page, std::size_t count);
 
 private:

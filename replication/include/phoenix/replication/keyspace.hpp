@@ -243,9 +243,9 @@ public:
         return read_deadline(type_of<T>(), std::move(key), wanted, timeout, extras);
     }
 
-    /// Like node::list(). A page merges the keys of all shards, or asks only one if the prefix contains a tag. The level
-    /// and the timeout apply to each request to a shard. A failure names the shard; try the same page again. A listing
-    /// waits for a token, but does not extend it.
+    /// Like node::list(). A page merges the keys of all shards, or asks only one if the prefix contains a tag. The
+    /// level and the timeout apply to each request to a shard. A failure names the shard; try the same page again. A
+    /// listing waits for a token, but does not extend it.
     template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
                                                    std::size_t limit, consistency_level wanted,

@@ -154,8 +154,8 @@ public:
 
     /// Returns up to `limit` keys that begin with `prefix`, of objects of type T that are neither removed nor expired.
     /// They ascend by their bytes, and are above `after`: pass key_page::next of the previous page, from any node. An
-    /// object that exists during the whole listing appears exactly once. The first use of a prefix with T sorts the keys
-    /// of T, in short steps; from then on, a page costs in proportion to its keys (docs/guides/events.md).
+    /// object that exists during the whole listing appears exactly once. The first use of a prefix with T sorts the
+    /// keys of T, in short steps; from then on, a page costs in proportion to its keys (docs/guides/events.md).
     /// Throws like open(), and errc::invalid_options if `limit` is 0.
     template <detail::checked_crdt T>
     [[nodiscard]] net::task<key_page>

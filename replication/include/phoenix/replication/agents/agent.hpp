@@ -104,8 +104,8 @@ public:
     /// the other tiers is used, which may lack confirmed writes.
     ///
     /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. A prefix
-    /// costs as in node::list(). Without one, each page examines all objects, so prefer large pages. `timeout` limits each
-    /// wait for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
+    /// costs as in node::list(). Without one, each page examines all objects, so prefer large pages. `timeout` limits
+    /// each wait for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
     /// errc::invalid_options unless `limit` is from 1 to agent_page::ids_max.
     template <class State>
     [[nodiscard]] net::task<result<agent_page>>
