@@ -200,7 +200,7 @@ void loop::give_up_where_lost() noexcept {
     if (!gave_up_ && !driver_->runs_here()) {
         gave_up_ = true;
         driver_->give_up();
-        strands_.stop_shielded();
+        stop_shielded();
     }
 }
 

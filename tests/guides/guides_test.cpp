@@ -7,6 +7,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/offload.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -636,6 +637,33 @@ BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
     };
     const result<> counted = thread.call(count_hit).get();
     BOOST_TEST((counted && thread.flush() && hits->value() == 1));
+}
+
+namespace {
+
+net::task<> report_status(node& node, net::event& stopping) {
+    auto status = node.open<value<std::string>>("status");
+    status.update([](auto text) { text.set("up"); });
+    co_await stopping.wait();
+    status.update([](auto text) { text.set("down"); }); // the node still works, and the task may still wait
+}
+
+net::task<> run_reporter(node& node) {
+    net::event stopping;
+    co_await net::shielded(report_status(node, stopping), stopping);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_background_task_learns_of_the_stop) {
+    node_thread thread(lone_options());
+    const view<value<std::string>> status = thread.view_of<value<std::string>>("status");
+    thread.spawn(run_reporter).throw_if_failed();
+    const auto lobby = thread.view_of_presence<std::string>("lobby");
+    std::vector<std::string> names;
+    lobby->for_each([&](const std::string&, const auto& user) { names.push_back(user.value); });
+    thread.stop();
+    BOOST_TEST((status->get_or("") == "down" && names.empty()));
 }
 
 BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {

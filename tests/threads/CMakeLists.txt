@@ -6,4 +6,5 @@ set_target_properties(phoenix_test_plugin PROPERTIES CXX_VISIBILITY_PRESET hidde
 target_link_libraries(phoenix_test_plugin PRIVATE phoenix_options phoenix_warnings Boost::headers)
 target_compile_options(phoenix_test_plugin PRIVATE -O0 -g0)
 
-phoenix_boost_tests(threads phoenix_test_plugin phoenix::threads phoenix::agents phoenix::keyspace phoenix_asio)
+phoenix_boost_tests(threads phoenix_test_plugin phoenix::threads phoenix::agents phoenix::keyspace phoenix::presence
+  phoenix_asio)

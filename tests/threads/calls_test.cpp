@@ -1,16 +1,20 @@
 // Calls and writes from other threads: each is carried out or refused, and the caller learns which.
 #include <phoenix/net/asio/bridge.hpp>
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "lab.hpp"
 
+#include <asio/bind_cancellation_slot.hpp>
+
 #include <atomic>
 #include <limits>
 #include <set>
 #include <stdexcept>
+#include <stop_token>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -38,6 +42,33 @@ net::task<> record_turn(std::set<net::monotonic_time>* turns) {
 net::task<> stop_loop() {
     net::loop& loop = co_await net::this_loop();
     loop.stop();
+}
+
+net::task<> sleep_long(std::atomic<bool>* has_begun) {
+    *has_begun = true;
+    co_await net::sleep_for(1h);
+}
+
+net::task<> fail_soon() {
+    co_await net::sleep_for(1ms);
+    throw std::range_error("mine");
+}
+
+/// Waits for the stop, and then makes a last write.
+net::task<> sign_off(node* self, net::event* stopping, consistency_level level) {
+    co_await stopping->wait();
+    co_await net::sleep_for(5ms);
+    const auto increment = [](auto count) {
+        count.increment();
+    };
+    object<counter> farewells = self->open<counter>("farewells");
+    const result<> written = co_await farewells.update(increment, level, 1h);
+    written.throw_if_failed();
+}
+
+net::task<> run_until_signed_off(node* self, consistency_level level) {
+    net::event stopping;
+    co_await net::shielded(sign_off(self, &stopping, level), stopping);
 }
 
 node_id id_of(node& self) {
@@ -91,6 +122,100 @@ BOOST_AUTO_TEST_CASE(an_asio_handler_runs_on_its_executor_which_waits_for_it) {
     context.restart();
     context.run();
     BOOST_TEST(answers == (std::vector{42, -1}), boost::test_tools::per_element());
+}
+
+BOOST_AUTO_TEST_CASE(an_asio_operation_is_cancelled_through_its_slot_and_completes_once) {
+    node_thread one(options_of(1), quiet());
+    asio::io_context context;
+    asio::cancellation_signal signal;
+    std::vector<std::error_code> answers;
+    auto handler = asio::bind_cancellation_slot(
+        signal.slot(), asio::bind_executor(context, [&](const std::exception_ptr& error) {
+            answers.push_back(error != nullptr ? error_of([&] { std::rethrow_exception(error); })
+                                               : std::error_code());
+        }));
+    std::atomic<bool> has_begun = false;
+    const auto wait = [&](node&) {
+        return sleep_long(&has_begun);
+    };
+    {
+        const blockade busy(one);
+        net::async_call(one, wait, handler);
+        signal.emit(asio::cancellation_type::terminal);
+    }
+    context.run();
+    BOOST_TEST(!has_begun);
+
+    net::async_call(one, wait, handler);
+    BOOST_TEST(eventually([&] { return has_begun.load(); }));
+    // This type promises that the operation has had no effect.
+    signal.emit(asio::cancellation_type::total);
+    context.restart();
+    BOOST_TEST(context.run_for(20ms) == 0U);
+    signal.emit(asio::cancellation_type::terminal);
+    context.run();
+    signal.emit(asio::cancellation_type::terminal);
+    one.stop();
+    context.restart();
+    context.run();
+    BOOST_TEST((answers == std::vector<std::error_code>(2, net::errc::canceled)));
+}
+
+BOOST_AUTO_TEST_CASE(a_cancellation_may_race_with_the_end_of_the_task_and_of_the_node) {
+    std::atomic<int> answers = 0;
+    std::vector<std::stop_source> sources(1000);
+    node_thread one(options_of(1), quiet());
+    const auto count = [&](const std::exception_ptr&, int) {
+        ++answers;
+    };
+    for (std::size_t index = 0; index < sources.size(); ++index) {
+        one.call([index](node&) { return answer_after(index % 50 * 10us); }, count,
+                 sources[index].get_token());
+        std::this_thread::sleep_for(index % 7 * 10us);
+        sources[index - index % 2].request_stop();
+    }
+    one.request_stop();
+    std::ranges::for_each(sources, [](std::stop_source& each) { each.request_stop(); });
+    one.stop();
+    BOOST_TEST(answers == 1000);
+}
+
+BOOST_AUTO_TEST_CASE(a_stop_cancels_background_tasks_at_once_and_lets_them_write_a_last_value) {
+    node_thread one(options_of(1), quiet({.stop_grace = 1h}));
+    const view<counter> farewells = one.view_of<counter>("farewells");
+    std::atomic<bool> has_begun = false;
+    const auto wait = [&](node&) {
+        return sleep_long(&has_begun);
+    };
+    BOOST_TEST(one.spawn(wait).is_ok());
+    BOOST_TEST(
+        one.spawn([](node& self) { return run_until_signed_off(&self, consistency_level::local); }).is_ok());
+    BOOST_TEST((one.flush() && has_begun && farewells->value() == 0));
+    one.stop();
+    BOOST_TEST(farewells->value() == 1);
+    BOOST_TEST(one.spawn(wait).error == errc::stopping);
+}
+
+BOOST_AUTO_TEST_CASE(the_grace_also_ends_for_a_shielded_task_that_waits_for_other_nodes) {
+    node_options options = options_of(1);
+    options.members = {1, 2};
+    node_thread one(options, quiet({.stop_grace = 200ms}));
+    BOOST_TEST(
+        one.spawn([](node& self) { return run_until_signed_off(&self, consistency_level::all); }).is_ok());
+    BOOST_TEST(error_of([&] { one.stop(); }) == errc::interrupted);
+}
+
+BOOST_AUTO_TEST_CASE(the_failure_of_a_background_task_is_logged_and_thrown_by_the_stop) {
+    std::atomic<int> errors = 0;
+    thread_options options;
+    options.loop.log.sink = [&](const net::log_record& each) {
+        errors += each.message == "a background task has failed: mine" ? 1 : 0;
+    };
+    node_thread one(options_of(1), options);
+    BOOST_TEST(one.spawn([](node&) { return fail_soon(); }).is_ok());
+    BOOST_TEST(eventually([&] { return errors == 1; }));
+    BOOST_TEST(one.call(id_of).get() == 1U);
+    BOOST_CHECK_THROW(one.stop(), std::range_error);
 }
 
 BOOST_AUTO_TEST_CASE(the_constructor_throws_the_errors_of_the_node) {

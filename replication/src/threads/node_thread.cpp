@@ -51,8 +51,14 @@ result<> node_thread::flush(net::nanoseconds timeout) {
     return host_->flush(timeout);
 }
 
-void node_thread::submit(std::unique_ptr<detail::call_job> call) {
-    host_->submit(std::move(call));
+void node_thread::submit(std::unique_ptr<detail::call_job> call, std::stop_token stop) {
+    call->stop = std::move(stop);
+    static_cast<void>(host_->submit(std::move(call)));
+}
+
+result<> node_thread::submit_background(std::unique_ptr<detail::call_job> call) {
+    call->is_background = true;
+    return host_->submit(std::move(call));
 }
 
 result<> node_thread::submit(std::unique_ptr<detail::write_job> write) {

@@ -93,6 +93,9 @@ void published_view::add_spare(clock::time_point now) {
 }
 
 void published_view::catch_up(version& spare) {
+    for (; spare.applied < shown(); ++spare.applied) {
+        spare.copy->repeat(*log_[spare.applied - first_], *copies_.front().copy);
+    }
     for (; spare.applied < added(); ++spare.applied) {
         spare.copy->apply(*log_[spare.applied - first_]);
     }

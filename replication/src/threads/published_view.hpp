@@ -5,7 +5,7 @@
 //   view.add(patch);
 //   view.publish(now, announced);      // brings a spare copy up to date, and makes it current
 //
-// Only the publisher's thread may use the members that view_state does not have.
+// Only the publisher may use the members that view_state does not have, on one thread at a time.
 #pragma once
 
 #include <phoenix/replication/view.hpp>
@@ -45,6 +45,7 @@ public:
     /// Frees the copies and patches that were not needed for a while. Returns false if it must be called again later.
     [[nodiscard]] bool trim(clock::time_point now, pins announced);
 
+private:
     /// The number of patches so far, and of those that readers see.
     [[nodiscard]] std::uint64_t added() const noexcept { return first_ + log_.size(); }
 
@@ -54,7 +55,6 @@ public:
 
     [[nodiscard]] std::size_t copies() const noexcept { return copies_.size() + retired_.size(); }
 
-private:
     struct version {
         std::unique_ptr<view_copy> copy;
         /// The number of patches in the copy.

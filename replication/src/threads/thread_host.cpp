@@ -1,5 +1,7 @@
 #include "threads/thread_host.hpp"
 
+#include <phoenix/net/detail/branch.hpp>
+#include <phoenix/net/detail/remote_queue.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -34,6 +36,39 @@ constexpr std::size_t failed_threads_max = 65'536;
 void log_callback_failure(net::loop& loop) noexcept {
     loop.log(net::log_level::error, threads_component, "callback_failed",
              "a callback failed: " + net::message_of(std::current_exception()));
+}
+
+/// Carries a stop to a task's loop. Unlike loop::post(), it never waits for room, which would be a deadlock: the loop
+/// waits for a running stop_callback when the task ends.
+class remote_stop final : public net::runnable {
+public:
+    explicit remote_stop(net::strand& stopped) noexcept : runnable(&arrive), target(&stopped) {}
+
+    /// Null once the task has ended.
+    net::strand* target;
+    /// Keeps this object alive while it is in the loop's queue.
+    std::shared_ptr<remote_stop> queued;
+
+private:
+    static void arrive(runnable& item) noexcept {
+        const std::shared_ptr<remote_stop> request = std::move(static_cast<remote_stop&>(item).queued);
+        if (request->target != nullptr) {
+            request->target->request_stop();
+        }
+    }
+};
+
+[[nodiscard]] net::task<> run_until_stop(net::task<> work, std::stop_token stop) {
+    net::loop& loop = co_await net::this_loop();
+    net::detail::branch_awaiter<void> running(std::move(work), loop);
+    const auto request = std::make_shared<remote_stop>(running.own_strand());
+    const scope_exit at_end([&request] { request->target = nullptr; });
+    const std::stop_callback on_stop(stop, [&loop, &request] {
+        request->queued = request;
+        loop.remote_ready()->push(*request);
+    });
+    co_await running;
+    running.result().take();
 }
 
 } // namespace
@@ -133,8 +168,10 @@ void thread_host::run(const node_factory& make_node, std::promise<void>& started
 }
 
 net::task<> thread_host::serve(net::scope& children, thread_host* host) {
-    children.spawn(host->node_->run());
+    children.spawn(host->run_node());
     children.spawn(host->views_->run());
+    // A sibling of the node, so that a shielded task cannot keep the node from stopping at the end of the grace.
+    children.spawn(net::with_scope(&serve_background, host));
     // Calls may rely on an active node::run().
     co_await net::next_turn();
     co_await net::with_scope(&serve_calls, host);
@@ -144,10 +181,34 @@ net::task<> thread_host::serve_calls(net::scope& tasks, thread_host* host) {
     host->tasks_ = &tasks;
     const scope_exit at_end([host] { host->tasks_ = nullptr; });
     co_await host->pump();
+    if (host->background_ != nullptr) {
+        host->background_->cancel();
+    }
     const net::monotonic_time deadline = net::later(host->loop_->now(), host->options_.stop_grace);
-    while (!tasks.empty() && host->loop_->now() < deadline) {
+    while (host->running_tasks() > 0 && host->loop_->now() < deadline) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
     }
+}
+
+net::task<> thread_host::serve_background(net::scope& tasks, thread_host* host) {
+    host->background_ = &tasks;
+    const scope_exit at_end([host] { host->background_ = nullptr; });
+    net::event never;
+    co_await never.wait();
+}
+
+net::task<> thread_host::run_node() {
+    const scope_exit at_end([this] {
+        // A shielded task could wait for an acknowledgement that no longer comes.
+        if (background_tasks_ > 0) {
+            loop_->stop_shielded();
+        }
+    });
+    co_await node_->run();
+}
+
+std::size_t thread_host::running_tasks() const noexcept {
+    return tasks_->size() + background_tasks_;
 }
 
 void thread_host::refuse_rest() {
@@ -202,6 +263,9 @@ void thread_host::stop() {
     if (domain_->has_failed) {
         std::rethrow_exception(domain_->failure);
     }
+    if (task_failure_ != nullptr) {
+        std::rethrow_exception(task_failure_);
+    }
 }
 
 void thread_host::join() noexcept {
@@ -254,14 +318,16 @@ result<> thread_host::enqueue(Work& work) {
     return {};
 }
 
-void thread_host::submit(std::unique_ptr<call_job> call) {
+result<> thread_host::submit(std::unique_ptr<call_job> call) {
     call_job& unanswered = *call;
     auto work = [this, call = std::move(call)]() mutable {
         execute(std::move(call));
     };
-    if (const result<> queued = enqueue(work); !queued) {
+    result<> queued = enqueue(work);
+    if (!queued) {
         unanswered.answer(to_exception(queued));
     }
+    return queued;
 }
 
 result<> thread_host::submit(std::unique_ptr<write_job> write) {
@@ -496,9 +562,9 @@ net::task<> thread_host::drain() {
         while (node_->admin().is_throttled() && !is_closed_) {
             co_await net::sleep_for(throttle_pause);
         }
-        const std::size_t tasks = tasks_->size();
+        const std::size_t tasks = running_tasks();
         queue_.run_one();
-        if (tasks_->size() > tasks) {
+        if (running_tasks() > tasks) {
             // The new task begins before the next job.
             co_await net::yield();
         }
@@ -522,20 +588,27 @@ bool thread_host::is_slice_over() noexcept {
 void thread_host::execute(std::unique_ptr<call_job> call) {
     std::exception_ptr error;
     std::optional<net::task<>> rest;
+    net::scope* const tasks = call->is_background ? background_ : tasks_;
     try {
-        if (tasks_ == nullptr) {
+        if (tasks_ == nullptr || tasks == nullptr) {
             refusal().throw_if_failed();
-        } else if (call->returns_task() && tasks_->size() >= queue_.capacity()) {
-            throw_error(errc::overloaded,
-                        fmt::format("the tasks of {} calls are running (thread_options::queue_capacity)",
-                                    tasks_->size()));
+        } else if (call->stop.stop_requested()) {
+            net::throw_error(net::errc::canceled, "the call was cancelled before it began");
+        } else if (call->returns_task() && running_tasks() >= queue_.capacity()) {
+            throw_error(errc::overloaded, fmt::format("{} tasks are running (thread_options::queue_capacity)",
+                                                      running_tasks()));
         }
         rest = call->run(*node_);
+        if (rest && call->stop.stop_possible()) {
+            rest.emplace(run_until_stop(*std::exchange(rest, std::nullopt), call->stop));
+        }
     } catch (...) {
         error = std::current_exception();
     }
     if (rest) {
-        tasks_->spawn(finish(std::move(call), *std::move(rest)));
+        const bool is_background = call->is_background;
+        tasks->spawn(finish(std::move(call), *std::move(rest)));
+        background_tasks_ += is_background ? 1 : 0;
     } else {
         answer(*call, std::move(error));
     }
@@ -550,15 +623,26 @@ net::task<> thread_host::finish(std::unique_ptr<call_job> call, net::task<> rest
     } catch (...) {
         error = std::current_exception();
     }
+    if (call->is_background) {
+        --background_tasks_;
+        if (background_ != nullptr && background_->is_cancelled() && net::loop::is_cancellation(error)) {
+            error = nullptr;
+        }
+    }
     if (tasks_ == nullptr && net::loop::is_cancellation(error)) {
-        error = to_exception(
-            result<>::unknown(errc::interrupted, "the node has stopped before the task of this call ended"));
+        error =
+            to_exception(result<>::unknown(errc::interrupted, "the node has stopped before the task ended"));
     }
     answer(*call, std::move(error));
 }
 
 void thread_host::answer(call_job& call, std::exception_ptr error) noexcept {
     try {
+        if (call.is_background && error != nullptr) {
+            task_failure_ = task_failure_ != nullptr ? task_failure_ : error;
+            loop_->log(net::log_level::error, threads_component, "task_failed",
+                       "a background task has failed: " + net::message_of(error));
+        }
         call.answer(std::move(error));
     } catch (...) {
         log_callback_failure(*loop_);

@@ -41,7 +41,8 @@ public:
     void wait_until_caught_up();
     void stop();
     void request_stop() noexcept;
-    void submit(std::unique_ptr<call_job> call);
+    /// A refused call is also answered.
+    result<> submit(std::unique_ptr<call_job> call);
     result<> submit(std::unique_ptr<write_job> write);
     result<> submit(std::string_view key, const increment& added);
     result<> flush(net::nanoseconds timeout);
@@ -86,6 +87,9 @@ private:
     void run(const node_factory& make_node, std::promise<void>& started);
     [[nodiscard]] static net::task<> serve(net::scope& children, thread_host* host);
     [[nodiscard]] static net::task<> serve_calls(net::scope& tasks, thread_host* host);
+    [[nodiscard]] static net::task<> serve_background(net::scope& tasks, thread_host* host);
+    [[nodiscard]] net::task<> run_node();
+    [[nodiscard]] std::size_t running_tasks() const noexcept;
     [[nodiscard]] net::task<> pump();
     /// Runs the jobs that are in the queue now, and then `sums_`.
     [[nodiscard]] net::task<> drain();
@@ -136,6 +140,11 @@ private:
     view_host* views_ = nullptr;
     /// The tasks of calls; null once no more work is carried out.
     net::scope* tasks_ = nullptr;
+    /// The tasks of spawn(); null once the node is being cancelled.
+    net::scope* background_ = nullptr;
+    std::size_t background_tasks_ = 0;
+    /// The first exception of such a task. Other threads may read it after `ended_`.
+    std::exception_ptr task_failure_;
     /// Collected increments. The last one is applied first.
     std::vector<increment_buffer::sum> sums_;
     /// Requests, each with the round of `increments_` that must be complete first.

@@ -10,6 +10,74 @@
 
 namespace phoenix::replication::detail {
 
+namespace {
+
+/// Feeds a sink with the slices of an object, beside its patches. Joining both in any order gives the object's state.
+class slice_feed : public std::enable_shared_from_this<slice_feed> {
+public:
+    slice_feed(node& owner, change_feed& changes, view_sink& sink, follow_request request,
+               subscription patches)
+        : node_(owner), changes_(changes), sink_(sink), request_(std::move(request)),
+          patches_(std::move(patches)) {}
+
+    void schedule() {
+        changes_.defer([weak = weak_from_this()] {
+            if (const std::shared_ptr<slice_feed> alive = weak.lock()) {
+                alive->advance();
+            }
+        });
+    }
+
+private:
+    void advance() try {
+        // The last slice may have been ahead of its round. Only the next round leads to a state that the node has had.
+        if (cursor_.is_done) {
+            return sink_.complete();
+        }
+        if (const stored_object* const object =
+                node_access::objects(node_).find_object(*request_.type, request_.key)) {
+            const std::unique_ptr<unpacked_object> slice = object->slice(cursor_);
+            crdt::byte_writer encoded(crdt::large_strings::shared);
+            slice->write_state(encoded);
+            cursor_.adapt(encoded.size());
+            sink_.add(std::make_shared<object_patch>(
+                object_patch{request_.key, request_.snapshot(*slice), false, {}, 0, 0}));
+        } else {
+            cursor_.is_done = true;
+        }
+        schedule();
+    } catch (...) {
+
+        sink_.restart(net::message_of(std::current_exception()));
+    }
+
+    node& node_;
+    change_feed& changes_;
+    view_sink& sink_;
+    const follow_request request_;
+    const subscription patches_;
+    crdt::slice_cursor cursor_{crdt::slice_purpose::transfer};
+};
+
+} // namespace
+
+subscription feed_object(node& owner, change_feed& changes, view_sink& sink, follow_request request) {
+    subscription patches = changes.follow(request, [&sink](const shared_patch& patch) { sink.add(patch); });
+    const stored_object* const object = node_access::objects(owner).find_object(*request.type, request.key);
+    if (object != nullptr && object->is_large(crdt::slice_purpose::transfer)) {
+        const auto slices =
+            std::make_shared<slice_feed>(owner, changes, sink, std::move(request), std::move(patches));
+        slices->schedule();
+        return subscription(slices);
+    }
+    if (object != nullptr) {
+        sink.add(std::make_shared<object_patch>(
+            object_patch{request.key, request.snapshot(*object), true, {}, 0, 0}));
+    }
+    sink.complete();
+    return patches;
+}
+
 class view_host::feeder final : public view_sink {
 public:
     feeder(view_host& host, std::shared_ptr<publisher::target> view, std::weak_ptr<const void> readers,
@@ -24,42 +92,60 @@ public:
     ~feeder() override { set_restarting(false); }
 
     void begin(std::unique_ptr<view_copy> first) override {
-        is_complete_ = false;
-        host_.queue({view_, std::move(first)});
+        is_paused_ = is_complete_ = false;
+        queue(std::move(first));
     }
 
     void add(shared_patch patch) override {
-        // The feed pauses only between rounds, so that readers keep a consistent state. One large round is no reason.
+        if (is_paused_) {
+            return;
+        }
+        // One large round is no reason to pause.
         if (std::exchange(round_, host_.rounds_) != host_.rounds_ && is_complete_) {
             const std::size_t backlog = view_->backlog;
             least_backlog_ = std::min(least_backlog_, backlog);
             if (backlog - least_backlog_ > host_.backlog_max_) {
-                return pause("its changes arrive faster than they can be published");
+                return restart("its changes arrive faster than they can be published");
             }
         }
         try {
-            host_.queue({view_, std::move(patch)});
+            queue(std::move(patch));
         } catch (...) {
-            return pause(net::message_of(std::current_exception()));
+            restart(net::message_of(std::current_exception()));
         }
-        view_->backlog.fetch_add(1, std::memory_order_relaxed);
     }
 
     void complete() override {
-        is_complete_ = true;
-        least_backlog_ = view_->backlog;
-        host_.queue({view_, publisher::completion()});
-        set_restarting(false);
+        if (!is_paused_) {
+            is_complete_ = true;
+            queue(publisher::completion());
+            least_backlog_ = view_->backlog;
+            set_restarting(false);
+        }
+    }
+
+    void restart(const std::string& reason) override {
+        // Readers must not see a part of a round.
+        if (has_part()) {
+            view_->backlog -= std::exchange(host_.outgoing_.parts[part_].steps, {}).size();
+        }
+        is_paused_ = true;
+        set_restarting(true);
+        host_.loop_.log(net::log_level::warning, threads_component, "view_restarts",
+                        "a view shows an outdated state until it has been copied anew: " + reason);
     }
 
     /// Returns false if the view has no readers any more.
     [[nodiscard]] bool maintain() {
         if (readers_.expired()) {
-            host_.queue({std::move(view_), {}});
+            queue(publisher::closure());
             return false;
         }
         if (view_->has_failed.exchange(false)) {
-            pause("copying or joining its state has thrown an exception");
+            restart("copying or joining its state has thrown an exception");
+        }
+        if (is_paused_) {
+            subscription_.end();
         }
         if (view_->backlog == 0) {
             resume();
@@ -69,22 +155,32 @@ public:
 
     void resume() {
         try {
-            if (!subscription_.is_active()) {
+            if (is_paused_) {
+                subscription_.end();
                 subscription_ = source_(host_.node_, host_.changes_, *this);
             }
         } catch (...) {
-            pause(net::message_of(std::current_exception()));
+            restart(net::message_of(std::current_exception()));
         }
     }
 
     [[nodiscard]] publisher::target& view() const noexcept { return *view_; }
 
 private:
-    void pause(const std::string& reason) {
-        subscription_.end();
-        set_restarting(true);
-        host_.loop_.log(net::log_level::warning, threads_component, "view_restarts",
-                        "a view shows an outdated state until it has been copied anew: " + reason);
+    [[nodiscard]] bool has_part() const noexcept {
+        return part_ < host_.outgoing_.parts.size() && host_.outgoing_.parts[part_].view == view_;
+    }
+
+    void queue(publisher::step next) {
+        if (host_.outgoing_.empty() && !host_.changes_.is_delivering()) {
+            host_.changes_.defer([] {});
+        }
+        if (!has_part()) {
+            part_ = host_.outgoing_.parts.size();
+            host_.outgoing_.parts.push_back({view_, {}});
+        }
+        host_.outgoing_.parts[part_].steps.push_back(std::move(next));
+        view_->backlog.fetch_add(1, std::memory_order_relaxed);
     }
 
     void set_restarting(bool is_restarting) noexcept {
@@ -94,14 +190,18 @@ private:
     }
 
     view_host& host_;
-    std::shared_ptr<publisher::target> view_;
+    const std::shared_ptr<publisher::target> view_;
     const std::weak_ptr<const void> readers_;
     const view_source source_;
+    /// The position of this view in the outgoing batch, if has_part().
+    std::size_t part_ = 0;
     /// The last round with a patch.
     std::uint64_t round_ = 0;
     /// The minimum since complete(). The limit applies on top of it, or else a large view could restart without end.
     std::size_t least_backlog_ = 0;
     bool is_complete_ = false;
+    /// True from restart() until begin(), and until complete().
+    bool is_paused_ = false;
     bool is_restarting_ = false;
     subscription subscription_;
 };
@@ -116,7 +216,7 @@ view_host::~view_host() = default;
 void view_host::open(std::shared_ptr<publisher::target> view, std::weak_ptr<const void> readers,
                      view_source source) {
     if (!publisher_) {
-        publisher_.emplace(domain_);
+        publisher_.emplace(domain_, cpus_);
     }
     feeders_.emplace_back(*this, std::move(view), std::move(readers), std::move(source));
     has_views_.set();
@@ -129,24 +229,18 @@ void view_host::flush(std::function<void()> callback) {
     changes_.defer([this, callback = std::move(callback)] { flushes_.push_back(callback); });
 }
 
-void view_host::queue(publisher::step next) {
-    if (outgoing_.empty() && !changes_.is_delivering()) {
-        changes_.defer([] {});
-    }
-    outgoing_.steps.push_back(std::move(next));
-}
-
 void view_host::end_round() {
     ++rounds_;
     if (restarting_ == 0) {
-        std::ranges::move(flushes_, std::back_inserter(outgoing_.barriers));
-        flushes_.clear();
+        outgoing_.barriers.swap(flushes_);
     }
     if (outgoing_.empty()) {
         return;
     }
     set_clock();
     if (!publisher_->submit(outgoing_)) {
+        // A view may restart before the next attempt, and drop steps that the flushes must wait for.
+        std::ranges::move(std::exchange(outgoing_.barriers, {}), std::back_inserter(flushes_));
         changes_.defer([] {});
     }
 }

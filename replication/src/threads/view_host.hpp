@@ -4,6 +4,7 @@
 // costs a bounded amount of memory. Use the host only on the node's thread.
 #pragma once
 
+#include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 
@@ -22,7 +23,8 @@ inline constexpr std::string_view threads_component = "replication.threads";
 
 class view_host {
 public:
-    /// `loop` and `owner` must outlive the host. `backlog_max` counts the patches of one view.
+    /// `loop` and `owner` must outlive the host. `backlog_max` counts the patches of one view. Construct the host
+    /// before its loop runs, while the thread is not pinned yet (loop_options::cpu).
     view_host(net::loop& loop, node& owner, std::shared_ptr<view_domain> domain, std::size_t backlog_max);
     view_host(const view_host&) = delete;
     view_host& operator=(const view_host&) = delete;
@@ -43,7 +45,6 @@ public:
 private:
     class feeder;
 
-    void queue(publisher::step next);
     void end_round();
     void set_clock() noexcept;
 
@@ -51,6 +52,7 @@ private:
     node& node_;
     change_feed& changes_;
     const std::shared_ptr<view_domain> domain_;
+    const net::cpu_set cpus_ = net::cpu_set::of_this_thread();
     std::size_t backlog_max_;
     std::uint64_t rounds_ = 0;
 

@@ -407,9 +407,15 @@ public:
     /// run, the task could wait forever, so the loop's destructor cancels it.
     void shield_begins(strand& shielded) noexcept {
         shielded.is_shielded_ = true;
-        if (gave_up_) {
+        if (ignores_shields_) {
             shielded.request_stop();
         }
+    }
+
+    /// Cancels all tasks that run under shielded(), now or later. Call this only if their waits can no longer end.
+    void stop_shielded() noexcept {
+        ignores_shields_ = true;
+        strands_.stop_shielded();
     }
 
     /// The number of closed streams that only wait for their peers. The streams keep it up to date.
@@ -499,6 +505,7 @@ private:
     bool destroying_ = false;
     // True if the loop is destroyed on a thread where its driver cannot run. Timers then fire immediately.
     bool gave_up_ = false;
+    bool ignores_shields_ = false;
     std::vector<std::byte*> write_blocks_;
 
     // The loop's current thread and its most recent thread. Each is identified by the address of its thread_frames.

@@ -359,6 +359,8 @@ struct detail::node_access {
 
     [[nodiscard]] static const object_store& objects(const node& owner) noexcept { return owner.objects_; }
 
+    [[nodiscard]] static std::shared_ptr<presence_registry> rooms(node& owner) { return owner.rooms(); }
+
     static void set_client_handler(node& owner, const object_type& type,
                                    std::function<void(const codec::client_write&)> handler) {
         owner.set_client_handler(type, std::move(handler));

@@ -30,6 +30,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -52,13 +53,13 @@ class field_copy;
 
 struct thread_options {
     /// The number of calls and writes that may wait, from 2 to 2^24, rounded up to a power of two. It also limits the
-    /// tasks of calls that run at once, and the keys for which one thread's increments are combined.
+    /// tasks that run at once, and the keys for which one thread's increments are combined.
     std::size_t queue_capacity = 16'384;
     /// The least time between two collections of increments, unless flush() asks for one.
     net::nanoseconds increment_interval = std::chrono::milliseconds(1);
     /// The number of changed objects by which a view may fall behind. Beyond that, it is copied anew.
     std::size_t view_backlog_max = 262'144;
-    /// The time that the tasks of calls get to finish after a stop, before they are cancelled.
+    /// The time for which the node keeps working for unfinished tasks after a stop. They are then cancelled.
     net::nanoseconds stop_grace = std::chrono::seconds(5);
     /// Called on the node's thread before node::run(), for example to add services or to open keyspaces.
     std::function<void(node&)> before_run = {};
@@ -97,7 +98,8 @@ public:
     void wait_until_caught_up();
 
     /// Refuses further calls and writes, carries out those that were accepted, and stops the node in an orderly way
-    /// (node::run). Blocks until then, and throws the exception of node::run(), if any. May be called again.
+    /// (node::run). Blocks until then, and throws the exception of node::run(), or else that of the first failed task
+    /// of spawn(), if any. May be called again.
     void stop();
 
     /// Begins a stop, without waiting for it.
@@ -122,16 +124,34 @@ public:
     /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
     /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this
     /// function if the call is refused at once. For Asio's completion tokens, use net::async_call().
+    ///
+    /// Any thread may cancel the call through `stop`. A function that still waits is then not called, and a task is
+    /// cancelled. The answer is net::errc::canceled, unless the task ends otherwise. Its writes so far are not undone.
     template <class Function, class Callback>
-    void call(Function function, Callback callback) {
+    void call(Function function, Callback callback, std::stop_token stop = {}) {
         using checked = detail::check_call<Function>;
         constexpr bool takes_answer = detail::call_receiver<Callback, typename checked::value_type>;
         static_assert(takes_answer, "the callback of call() takes the error first: write "
                                     "[](std::exception_ptr error, auto value), without a value for void");
         if constexpr (checked::takes_node && checked::is_runnable && takes_answer) {
             submit(std::unique_ptr<detail::call_job>(
-                new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+                       new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))),
+                   std::move(stop));
         }
+    }
+
+    /// Queues function(node) like a call, and runs the task that it returns in the background. The result is that of a
+    /// queued write. An exception of the task is logged as an error, and thrown by stop().
+    ///
+    /// The task is cancelled as soon as a stop begins, and the node keeps working for it for up to `stop_grace`. For
+    /// last steps that wait, such as the release of a lock, run the task inside net::shielded(). If they outlast the
+    /// grace, the node stops, and the task fails with errc::interrupted.
+    template <class Function>
+    result<> spawn(Function function) {
+        static_assert(std::is_same_v<typename detail::check_call<Function>::returned, net::task<>>,
+                      "spawn() expects a function that returns a net::task<>: use call() for a result");
+        return submit_background(std::unique_ptr<detail::call_job>(
+            new detail::typed_call(std::move(function), [](const std::exception_ptr&) {})));
     }
 
     /// Calls start(node) on the node's thread, and keeps the subscription there until the returned one ends or the node
@@ -144,18 +164,15 @@ public:
     // --- Views. Opening one blocks until the objects are copied, so open it once and keep it. Throws errc::stopping,
     // and like node::open().
 
-    /// The node's thread copies the object once, in one turn.
+    /// The node's thread copies the object once; a large collection in slices (crdt/slice.hpp), over many turns.
     template <detail::checked_crdt T>
     [[nodiscard]] view<T> view_of(std::string key) {
         using stored = stored_type<T>;
         type_registry::declare_opened<T>();
         return view<T>(
             open_view([key = std::move(key)](node& owner, change_feed& changes, detail::view_sink& sink) {
-                sink.begin(std::make_unique<detail::object_copy<stored>>(
-                    detail::node_access::objects(owner).read<stored>(key)));
-                subscription following = feed<stored>(owner, changes, sink, {.key = key});
-                sink.complete();
-                return following;
+                sink.begin(std::make_unique<detail::object_copy<stored>>(stored()));
+                return detail::feed_object(owner, changes, sink, typed<stored>(owner, {.key = key}));
             }));
     }
 
@@ -193,10 +210,12 @@ public:
         return prefix_view<T>(open_view(
             [prefix = std::move(prefix)](node& owner, change_feed& changes, detail::view_sink& sink) {
                 sink.begin(std::make_unique<detail::prefix_copy<stored>>());
-                return feed<stored>(owner, changes, sink,
-                                    {.key = prefix, .is_prefix = true, .on_loaded = [&sink] {
-                                         sink.complete();
-                                     }});
+                const auto complete = [&sink] {
+                    sink.complete();
+                };
+                return detail::follow(
+                    changes, typed<stored>(owner, {.key = prefix, .is_prefix = true, .on_loaded = complete}),
+                    [&sink](const detail::shared_patch& patch) { sink.add(patch); });
             }));
     }
 
@@ -217,6 +236,16 @@ public:
         return prefix_view<T>(
             open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, timeout,
                            [] { return std::make_unique<detail::prefix_copy<stored_type<T>>>(); }));
+    }
+
+    /// Views the visible entries of a presence room, under the keys "NODE:INCARNATION:ID". The view follows
+    /// presence::on_change(), and flush() does not wait for that. An entry that is not a T is logged, and left out.
+    template <class T>
+    [[nodiscard]] table_view<presence_entry<T>> view_of_presence(std::string room) {
+        return table_view<presence_entry<T>>(
+            open_view([room = std::move(room)](node& owner, change_feed&, detail::view_sink& sink) {
+                return feed_room<T>(*detail::node_access::rooms(owner), room, sink);
+            }));
     }
 
     // --- Writes that do not wait. The result is `ok` if the write is queued, and otherwise `rejected` with
@@ -280,12 +309,43 @@ private:
     node_thread(thread_options thread, const std::function<std::unique_ptr<node>(net::loop&)>& make_node);
 
     template <class T>
-    [[nodiscard]] static subscription feed(node& owner, change_feed& changes, detail::view_sink& sink,
-                                           detail::follow_request request) {
+    [[nodiscard]] static detail::follow_request typed(node& owner, detail::follow_request request) {
         request.type = &detail::node_access::objects(owner).types().at<T>();
         request.snapshot = &detail::snapshot_of<T>;
-        return detail::follow(changes, std::move(request),
-                              [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+        return request;
+    }
+
+    // The typed handle does not fit here: it skips the events of an entry that has changed to another type.
+    template <class T>
+    [[nodiscard]] static subscription feed_room(presence_registry& rooms, const std::string& room,
+                                                detail::view_sink& sink) {
+        using entry = presence_entry<T>;
+        sink.begin(std::make_unique<detail::prefix_copy<detail::plain_state<entry>>>());
+        const std::size_t present = rooms.size(room);
+        if (present == 0) {
+            sink.complete();
+        }
+        return rooms.subscribe(room, [&sink, awaited = present](const encoded_change& change) mutable {
+            const crdt::replica_id& owner = change.entry.owner;
+            const presence_record& record = *change.entry.record;
+            bool is_foreign = false;
+            detail::put_values<entry>(sink, [&](auto put) {
+                const bool has_left = change.what == presence_event::left;
+                std::optional<entry> decoded = has_left ? std::nullopt : entry::decode(change.entry);
+                is_foreign = !has_left && !decoded;
+                put(std::to_string(owner.node) + ':' + std::to_string(owner.incarnation) + ':' +
+                        std::to_string(record.id),
+                    std::move(decoded));
+            });
+            if (awaited > 0 && --awaited == 0) {
+                sink.complete();
+            }
+            if (is_foreign) {
+                throw_error(errc::schema_mismatch, "viewing the room " + record.room + ": an entry of node " +
+                                                       std::to_string(owner.node) +
+                                                       " has another type: use the same type on all nodes");
+            }
+        });
     }
 
     template <class T, class Keyspace, class MakeCopy>
@@ -296,9 +356,7 @@ private:
         wait_until_caught_up();
         call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
         return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
-            detail::follow_request request = topic;
-            request.type = &detail::node_access::objects(owner).types().at<stored_type<T>>();
-            request.snapshot = &detail::snapshot_of<stored_type<T>>;
+            detail::follow_request request = typed<stored_type<T>>(owner, topic);
             request.on_loaded = [&sink] {
                 sink.complete();
             };
@@ -326,7 +384,8 @@ private:
             std::unique_ptr<detail::write_job>(new detail::typed_write(std::move(key), std::move(run))));
     }
 
-    void submit(std::unique_ptr<detail::call_job> call);
+    void submit(std::unique_ptr<detail::call_job> call, std::stop_token stop);
+    result<> submit_background(std::unique_ptr<detail::call_job> call);
     result<> submit(std::unique_ptr<detail::write_job> write);
     result<> submit(std::string_view key, const detail::increment& added);
     [[nodiscard]] std::shared_ptr<const detail::view_state> open_view(detail::view_source source);

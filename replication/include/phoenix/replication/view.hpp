@@ -12,17 +12,18 @@
 // outlive its node, and keeps the last state after a stop. If the node has failed, a read throws errc::stopping with
 // the cause. In a forked child, it throws net::errc::loop_after_fork.
 //
-// A view has two copies of its objects. Readers use one, while a background thread updates the other. A reader that
-// keeps its pin for long makes that thread build a further copy, but holds up neither the node nor other readers.
+// A view has two copies, which share their small objects. Readers use one, while a background thread updates the other.
+// A reader that keeps its pin for long makes that thread build a further copy, but holds up neither the node, nor other
+// readers, nor other views.
 // Sources: P. Ramalhete, A. Correia, Left-Right (2015); M. Michael, Hazard Pointers (2004).
 #pragma once
 
+#include <phoenix/crdt/detail/hash_index.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/net/detail/fork_mark.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/store/object_patch.hpp>
 #include <phoenix/replication/result.hpp>
-
-#include <boost/unordered/unordered_flat_map.hpp>
 
 #include <array>
 #include <atomic>
@@ -31,6 +32,7 @@
 #include <exception>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -68,6 +70,10 @@ struct view_copy {
 
     [[nodiscard]] virtual std::unique_ptr<view_copy> clone() const = 0;
     virtual void apply(const object_patch& patch) = 0;
+
+    /// Like apply(), for a patch that the copy `newer` has already. The state is valid again only once this copy has
+    /// repeated all patches of `newer`.
+    virtual void repeat(const object_patch& patch, const view_copy& /*newer*/) { apply(patch); }
 
     /// For a single object: its value, and the result of end_of().
     const void* value = nullptr;
@@ -175,7 +181,8 @@ private:
 };
 
 /// Takes the data of one view on the node's thread: first a copy, then patches. Readers see nothing of it before
-/// complete(), and from then on the state at the end of each round of the change_feed.
+/// complete(), and from then on the state at the end of each round of the change_feed. So the patches that one callback
+/// adds appear together. After a further begin(), readers keep their state until the next complete().
 class view_sink {
 public:
     virtual ~view_sink() = default;
@@ -183,10 +190,63 @@ public:
     virtual void begin(std::unique_ptr<view_copy> first) = 0;
     virtual void add(shared_patch patch) = 0;
     virtual void complete() = 0;
+
+    /// Discards this round's patches, ignores further ones, and logs `reason`. The source is called again soon.
+    virtual void restart(const std::string& reason) = 0;
 };
 
 /// Feeds a sink until the subscription ends. Called on the node's thread, and again if the view must start anew.
 using view_source = std::function<subscription(node&, change_feed&, view_sink&)>;
+
+/// Feeds an empty copy with one of the node's objects, and completes it. A large object takes one round for each slice.
+[[nodiscard]] subscription feed_object(node& owner, change_feed& changes, view_sink& sink,
+                                       follow_request request);
+
+// --- Plain values in place of states. Each patch replaces or erases one.
+
+template <class Value>
+struct plain_state {
+    Value value = Value();
+    bool exists = false;
+};
+
+template <class Value>
+struct plain_delta final : object_delta {
+    plain_state<Value> state;
+};
+
+template <class Value>
+void apply_patch(plain_state<Value>& copy, const object_patch& patch) {
+    copy = static_cast<const plain_delta<Value>&>(*patch.delta).state;
+}
+
+template <class Value>
+[[nodiscard]] const Value& value_in(const plain_state<Value>& state) noexcept {
+    return state.value;
+}
+
+template <class Value>
+[[nodiscard]] std::uint64_t end_of(const plain_state<Value>& state) noexcept {
+    return state.exists ? no_expiry : 0;
+}
+
+/// Calls change(put), for a copy of plain_state<Value>. put(key, value) sets a value, and put(key, std::nullopt) erases
+/// it. Readers see all of these changes or none: an exception restarts the view.
+template <class Value, class Change>
+void put_values(view_sink& sink, Change change) {
+    try {
+        change([&sink](std::string key, std::optional<Value> value) {
+            auto delta = std::make_unique<plain_delta<Value>>();
+            if (value) {
+                delta->state = {*std::move(value), true};
+            }
+            sink.add(std::make_shared<object_patch>(
+                object_patch{std::move(key), std::move(delta), true, {}, 0, 0}));
+        });
+    } catch (...) {
+        sink.restart(net::message_of(std::current_exception()));
+    }
+}
 
 } // namespace detail
 
@@ -241,45 +301,111 @@ private:
     T state_;
 };
 
+/// An index of entries. The copies of a view share an entry until it changes. Then a small one is copied, and the other
+/// copies adopt the result. Each keeps a large one for itself, so that a change costs in proportion to its delta.
 template <class T>
-struct prefix_copy final : view_copy {
+class prefix_copy final : public view_copy {
+public:
     struct entry {
+        std::string key;
         /// The result of end_of().
         std::uint64_t end = 0;
-        T state;
+        /// The number of copies with this entry; it is immutable while there are several. Not atomic, since readers
+        /// never use it, and one thread at a time updates a view.
+        std::uint32_t owners = 0;
+        bool is_large = false;
+        T state = T();
     };
 
-    struct hash : crdt::detail::key_hash<std::string> {
-        using is_transparent = void;
-    };
+    ~prefix_copy() override { entries_.for_each(&release); }
+
+    /// Returns null if the key is absent.
+    [[nodiscard]] entry* find(std::string_view key) const {
+        entry* const* const found = entries_.find(crdt::detail::hash_text(key),
+                                                  [key](const entry* each) { return each->key == key; });
+        return found != nullptr ? *found : nullptr;
+    }
+
+    [[nodiscard]] const crdt::detail::hash_index<entry*>& entries() const noexcept { return entries_; }
 
     [[nodiscard]] std::unique_ptr<view_copy> clone() const override {
         auto copy = std::make_unique<prefix_copy>();
-        copy->objects = objects;
+        // A failed assignment could leave entries that the destructor must not release.
+        copy->entries_ = crdt::detail::hash_index<entry*>(entries_);
+        entries_.for_each([](entry* each) { ++each->owners; });
         return copy;
     }
 
     void apply(const object_patch& patch) override {
-        const auto found = objects.try_emplace(patch.key).first;
-        entry& changed = found->second;
-        apply_patch(changed.state, patch);
-        changed.end = end_of(changed.state);
-        if (changed.end == 0 && crdt::is_bottom(changed.state)) {
-            objects.erase(found);
-            if (constexpr std::size_t slots_kept = 1024;
-                objects.bucket_count() > slots_kept + 8 * objects.size()) {
-                objects.rehash(2 * objects.size());
+        entry* changed = find(patch.key);
+        if (changed == nullptr || changed->owners > 1 || patch.is_replacement) {
+            auto own = std::make_unique<entry>();
+            own->key = patch.key;
+            if (changed != nullptr && !patch.is_replacement) {
+                own->state = changed->state;
             }
+            assign(patch.key, own.get());
+            changed = own.release();
+        }
+        apply_patch(changed->state, patch);
+        changed->end = end_of(changed->state);
+        bool is_gone = changed->end == 0;
+        if constexpr (crdt::lattice<T>) {
+            // A large state is not measured again, since that may encode all of it.
+            changed->is_large = changed->is_large || crdt::heap_meter()(changed->state) > shared_bytes_max;
+            is_gone = is_gone && crdt::is_bottom(changed->state);
+        }
+        if (is_gone) {
+            assign(patch.key, nullptr);
         }
     }
 
-    boost::unordered_flat_map<std::string, entry, hash, std::equal_to<>> objects;
+    void repeat(const object_patch& patch, const view_copy& newer) override {
+        if (entry* const latest = static_cast<const prefix_copy&>(newer).find(patch.key);
+            latest != nullptr && latest->is_large) {
+            apply(patch);
+        } else {
+            assign(patch.key, latest);
+        }
+    }
+
+private:
+    static constexpr std::size_t shared_bytes_max = 2048;
+
+    static void release(entry* held) noexcept {
+        if (--held->owners == 0) {
+            delete held;
+        }
+    }
+
+    /// Erases the key if `next` is null. After an exception, `next` has no new owner.
+    void assign(std::string_view key, entry* next) {
+        entry* const previous = find(key);
+        if (previous == next) {
+            return;
+        }
+        const std::uint64_t hash = crdt::detail::hash_text(key);
+        if (previous != nullptr) {
+            entries_.erase(hash, previous);
+            release(previous);
+        } else {
+            entries_.make_room();
+        }
+        if (next != nullptr) {
+            entries_.insert(hash, next);
+            ++next->owners;
+        } else {
+            entries_.shrink();
+        }
+    }
+
+    crdt::detail::hash_index<entry*> entries_;
 };
 
 } // namespace detail
 
-/// Like `pinned`, for the objects under a prefix at one moment. Keys include the prefix. Pointers and references are
-/// valid as long as this object. Use it on one thread at a time.
+/// Like `pinned`, for the objects under a prefix, or the values of a table, at one moment. Keys include the prefix.
+/// Pointers and references are valid as long as this object. Use it on one thread at a time.
 template <class T>
 class pinned_objects {
 public:
@@ -289,9 +415,8 @@ public:
 
     /// Returns null if the object was never written, was removed or has expired.
     [[nodiscard]] const value_type* find(std::string_view key) const {
-        const auto found = objects().find(key);
-        return found != objects().end() && exists(found->second.end) ? &detail::value_in(found->second.state)
-                                                                     : nullptr;
+        const auto* const found = objects().find(key);
+        return found != nullptr && exists(found->end) ? &detail::value_in(found->state) : nullptr;
     }
 
     /// Like find(), but returns the empty value instead of null.
@@ -303,18 +428,25 @@ public:
     /// Calls visit(key, value) for each object, in arbitrary order.
     template <class Visit>
     void for_each(Visit visit) const {
-        for (const auto& [key, entry] : objects()) {
-            if (exists(entry.end)) {
-                visit(key, detail::value_in(entry.state));
+        objects().entries().for_each([&](const auto* each) {
+            if (exists(each->end)) {
+                visit(each->key, detail::value_in(each->state));
             }
-        }
+        });
+    }
+
+    /// The number of values of a table_view. Objects may expire at any time, so count those with for_each().
+    [[nodiscard]] std::size_t size() const noexcept
+        requires(!crdt::lattice<T>)
+    {
+        return objects().entries().size();
     }
 
     [[nodiscard]] const pinned_objects* operator->() const noexcept { return this; }
 
 private:
     [[nodiscard]] const auto& objects() const noexcept {
-        return static_cast<const detail::prefix_copy<stored_type<T>>&>(*pin_).objects;
+        return static_cast<const detail::prefix_copy<stored_type<T>>&>(*pin_);
     }
 
     [[nodiscard]] bool exists(std::uint64_t end) const noexcept {
@@ -355,5 +487,9 @@ using view = basic_view<pinned<detail::visible_type<T>>>;
 
 template <class T>
 using prefix_view = basic_view<pinned_objects<T>>;
+
+/// A view of plain values by their keys, such as the entries of a presence room.
+template <class Value>
+using table_view = prefix_view<detail::plain_state<Value>>;
 
 } // namespace phoenix::replication

@@ -45,6 +45,14 @@ public:
         return nullptr;
     }
 
+    /// Calls visit(place) for each place, in arbitrary order.
+    template <class Visitor>
+    void for_each(Visitor&& visit) const {
+        for (const segment& each : segments_) {
+            each.for_each([&](const slot& used) { visit(used.index); });
+        }
+    }
+
     /// Prefetches the cache line that find() will read first.
     void prefetch(std::uint64_t hash) const noexcept {
         if (size_ > 0) {

@@ -98,15 +98,19 @@ auto co_spawn(loop& guest, task<T> work, Token&& token) {
         detail::initiation_on(host, start), token, std::move(work));
 }
 
-/// Makes `host.call(function, callback)` an asynchronous operation with the signatures of co_spawn(). The host, such as
-/// a replication::node_thread, may answer on any thread. The operation cannot be cancelled.
+/// Makes `host.call(function, callback, stop_token)` an asynchronous operation with the signatures of co_spawn(). The
+/// host, such as a replication::node_thread, may answer on any thread. A terminal cancellation requests the stop. The
+/// operation still completes only with the host's answer, so `function` may refer to the caller's variables.
 template <class Host, class Function, class Token>
 auto async_call(Host& host, Function function, Token&& token) {
     using value = decltype(host.call(std::move(function)).get());
     const auto start = [&host](auto handler, Function called) {
         auto guard = boost::asio::make_work_guard(boost::asio::get_associated_executor(handler));
+        std::stop_token stop = detail::stop_token_of(boost::asio::get_associated_cancellation_slot(handler),
+                                                     boost::asio::cancellation_type::terminal);
         host.call(std::move(called),
-                  detail::posting_callback<boost::asio::io_context>(std::move(handler), std::move(guard)));
+                  detail::posting_callback<boost::asio::io_context>(std::move(handler), std::move(guard)),
+                  std::move(stop));
     };
     return boost::asio::async_initiate<Token, typename detail::spawn_signature<value>::type>(
         start, token, std::move(function));

@@ -11,6 +11,7 @@
 #include <future>
 #include <limits>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -29,6 +30,11 @@ public:
 
     /// `error` is null if the work has succeeded.
     virtual void answer(std::exception_ptr error) = 0;
+
+    /// The caller's means of cancelling the call.
+    std::stop_token stop;
+    /// True for node_thread::spawn().
+    bool is_background = false;
 };
 
 template <class Returned>

@@ -14,6 +14,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stop_token>
 #include <system_error>
 #include <tuple>
 #include <type_traits>
@@ -50,6 +51,22 @@ struct stoppable {
     strand* running = nullptr;
     bool stop_wanted = false;
 };
+
+/// Returns a token that is stopped by a cancellation of the type `wanted`. The slot need not be cleared, which would
+/// race with a cancellation on another thread: a late one has no effect.
+template <class Slot, class Type>
+[[nodiscard]] std::stop_token stop_token_of(Slot slot, Type wanted) {
+    if (!slot.is_connected()) {
+        return {};
+    }
+    std::stop_source source;
+    slot.assign([source, wanted](Type type) mutable {
+        if ((type & wanted) != Type::none) {
+            source.request_stop();
+        }
+    });
+    return source.get_token();
+}
 
 /// Returns a callback that any thread may call once, and that passes its arguments to `handler` on the guard's executor.
 template <class Context, class Handler, class WorkGuard>
