@@ -104,6 +104,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     if (extras.lifetime) {
         request.lifetime_us = static_cast<std::uint64_t>(
             std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::keyspace_request::lifetime_us_max));
+        request.keeps_deadline = extras.keeps_deadline;
     }
     causal_token sent;
     if (extras.token != nullptr) {
@@ -348,6 +349,10 @@ subscription raw_keyspace::watch_raw(const object_type& type, std::string key, c
 subscription raw_keyspace::follow(replication::detail::follow_request request,
                                   replication::detail::patch_callback callback) {
     return watches_.follow(std::move(request), std::move(callback));
+}
+
+const object_store& raw_keyspace::followed_objects() {
+    return watches_.objects();
 }
 
 net::task<result<>> keyspace::until_served(std::string key, bool is_prefix, net::nanoseconds timeout) {

@@ -93,6 +93,7 @@ operation_effect carry_out(const service_state& shared, object_store& objects, c
                            shard_companion* companion, const codec::keyspace_request& request) {
     using action = codec::keyspace_action;
     operation_call input{objects, changes, request.key, request.argument, std::nullopt, companion};
+    input.keeps_deadline = request.keeps_deadline;
     if (request.lifetime_us) {
         input.lifetime = std::chrono::microseconds(*request.lifetime_us);
     }

@@ -27,6 +27,7 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -76,6 +77,9 @@ struct request_options {
     causal_token* token = nullptr;
     /// Makes update() and shrink() also call object::expire_after(), in the same step.
     std::optional<std::chrono::microseconds> lifetime = {};
+    /// Makes update() and shrink() apply `lifetime` only to an object without a deadline, such as one that is new or
+    /// has expired.
+    bool keeps_deadline = false;
     /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
     /// usual choice.
     node_id preferred = 0;
@@ -103,11 +107,48 @@ struct refused_edit : std::system_error {
 /// Calls object::expire_at(). Returns nothing if the function is meant for another type.
 using deadline_setter = std::optional<bool> (*)(const operation_call&, const object_type&, std::uint64_t);
 
+/// An editor whose `*` and `->` read the state, like those of an `object`.
+template <class Editor, class State>
+class reading_editor : public Editor {
+public:
+    reading_editor(Editor editor, const State& state) : Editor(std::move(editor)), edited_(state) {}
+
+    [[nodiscard]] const State& operator*() const noexcept { return edited_; }
+
+    [[nodiscard]] const State* operator->() const noexcept { return &edited_; }
+
+private:
+    const State& edited_;
+};
+
+/// Returns a null pointer to the editor that edit_with_clock() passes, or to void if the state does not name it.
+template <class State>
+[[nodiscard]] constexpr auto* editor_of() noexcept {
+    if constexpr (requires { typename State::timed_editor; }) {
+        return static_cast<typename State::timed_editor*>(nullptr);
+    } else if constexpr (requires { typename State::store_type::editor; }) {
+        return static_cast<typename State::store_type::editor*>(nullptr);
+    } else if constexpr (requires { typename State::editor; }) {
+        return static_cast<typename State::editor*>(nullptr);
+    } else {
+        return static_cast<void*>(nullptr);
+    }
+}
+
 } // namespace detail
 
 /// A named change of objects of type T, which every node can carry out. Made by keyspace::define().
-template <class T, class Argument>
+template <class T, class Argument, class Result = void>
 class keyspace_operation {
+public:
+    /// The value of keyspace::update().
+    using value_type = std::conditional_t<std::is_void_v<Result>, acknowledgements, Result>;
+
+private:
+    static_assert(
+        std::is_void_v<Result> || (crdt::byte_value<value_type> && std::default_initializable<value_type>),
+        "the result of an operation must be serializable (crdt/bytes.hpp), and have a default value");
+
     friend class keyspace;
 
     explicit keyspace_operation(std::uint64_t id) noexcept : id_(id) {}
@@ -139,52 +180,78 @@ public:
     /// for each write, on one replica. If it throws, its changes stay, and the outcome is `unknown`. Throws
     /// errc::invalid_options if the name is in use.
     ///
+    /// `*editor` and `editor->` read the replica's state, with the changes so far. `edit` may return a
+    /// crdt::byte_value, which update() then yields. Returns a keyspace_operation<T, Argument, Result>.
+    ///
     /// A replica refuses an argument with members that its release lacks, unless they have their defaults. It also
     /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
     /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds
     /// for crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for
     /// it.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Edit>
-    [[nodiscard]] keyspace_operation<T, Argument> define(const std::string& name, Edit edit) {
-        return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
-                                                       value_of<T>& delta, const Argument& argument) {
-            replication::detail::edit_with_clock(objects, state, objects.self(), delta,
-                                                 [&](auto editor) { call(edit, objects, editor, argument); });
+    [[nodiscard]] auto define(const std::string& name, Edit edit) {
+        using returned = typename decltype(result_of_edit<value_of<T>, Argument>(
+            edit, detail::editor_of<value_of<T>>()))::type;
+        return add_operation<T, Argument, returned>(name, [edit](object_store& objects, value_of<T>& state,
+                                                                 value_of<T>& delta, const Argument& argument,
+                                                                 bytes& value) {
+            replication::detail::edit_with_clock(objects, state, objects.self(), delta, [&](auto inner) {
+                detail::reading_editor editor(std::move(inner), state);
+                value = encode_call<returned>(edit, objects, editor, argument);
+            });
         });
     }
 
     /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
-    /// delta. It must not throw after it has changed the state.
+    /// delta, or a std::pair of the delta and a result. It must not throw after it has changed the state.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Change>
-    [[nodiscard]] keyspace_operation<T, Argument> define_change(const std::string& name, Change change) {
-        return add_operation<T, Argument>(name, [change](object_store& objects, value_of<T>& state,
-                                                         value_of<T>& delta, const Argument& argument) {
-            delta = call(change, objects, state, objects.self(), argument);
-        });
+    [[nodiscard]] auto define_change(const std::string& name, Change change) {
+        using made_type =
+            decltype(call(change, std::declval<object_store&>(), std::declval<value_of<T>&>(),
+                          std::declval<const crdt::replica_id&>(), std::declval<const Argument&>()));
+        if constexpr (std::is_convertible_v<made_type, value_of<T>>) {
+            return add_operation<T, Argument, void>(
+                name, [change](object_store& objects, value_of<T>& state, value_of<T>& delta,
+                               const Argument& argument,
+                               bytes&) { delta = call(change, objects, state, objects.self(), argument); });
+        } else {
+            return add_operation<T, Argument, typename made_type::second_type>(
+                name, [change](object_store& objects, value_of<T>& state, value_of<T>& delta,
+                               const Argument& argument, bytes& value) {
+                    made_type made = call(change, objects, state, objects.self(), argument);
+                    delta = std::move(made.first);
+                    value = crdt::detail::encode_message(made.second);
+                });
+        }
     }
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
     /// errc::invalid_options if the level needs more nodes than keyspace_options::factor.
     ///
-    /// The value names the replicas that have acknowledged the write. The errors are those of object::update(), and
-    /// errc::unavailable or `invalid_request` (rejected), and `interrupted` (unknown).
-    template <class T, class Argument>
-    [[nodiscard]] net::task<result<acknowledgements>>
-    update(keyspace_operation<T, Argument> what, std::string key,
+    /// If the operation has no result, the value names the replicas that have acknowledged the write. Otherwise, the
+    /// value is that result, if and only if the outcome is `ok` or `unconfirmed`. A write whose result is lost or
+    /// cannot be decoded is `unknown`. Members of a result that this release lacks are dropped, and those that the
+    /// replica's release lacks have their defaults.
+    ///
+    /// The errors are those of object::update(), and errc::unavailable or `invalid_request` (rejected), and
+    /// `interrupted` or `protocol_violation` (unknown).
+    template <class T, class Argument, class Result>
+    [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
+    update(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
            request_options extras = {}) {
-        return acknowledgements_of(call_raw(what.id_, operation_kind::update, std::move(key),
+        return value_after<Result>(call_raw(what.id_, operation_kind::update, std::move(key),
                                             crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
 
     /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
-    template <class T, class Argument>
-    [[nodiscard]] net::task<result<acknowledgements>>
-    shrink(keyspace_operation<T, Argument> what, std::string key,
+    template <class T, class Argument, class Result>
+    [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
+    shrink(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
            request_options extras = {}) {
-        return acknowledgements_of(call_raw(what.id_, operation_kind::shrink, std::move(key),
+        return value_after<Result>(call_raw(what.id_, operation_kind::shrink, std::move(key),
                                             crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
 
@@ -348,6 +415,48 @@ private:
         }
     }
 
+    /// Like call(), but returns the encoded result, or no bytes for void.
+    template <class Result, class Function, class... Arguments>
+    static bytes encode_call(const Function& function, object_store& objects, Arguments&... arguments) {
+        static_assert(std::is_same_v<decltype(call(function, objects, arguments...)), Result>,
+                      "an operation with a result needs a type that names its editor `editor`");
+        if constexpr (std::is_void_v<Result>) {
+            call(function, objects, arguments...);
+            return {};
+        } else {
+            return crdt::detail::encode_message(call(function, objects, arguments...));
+        }
+    }
+
+    /// Returns a std::type_identity for the result of define()'s function.
+    template <class State, class Argument, class Edit, class Editor>
+    static auto result_of_edit([[maybe_unused]] const Edit& edit, Editor* /*editor*/) {
+        if constexpr (!std::is_void_v<Editor>) {
+            return std::type_identity<decltype(call(edit, std::declval<object_store&>(),
+                                                    std::declval<detail::reading_editor<Editor, State>&>(),
+                                                    std::declval<const Argument&>()))>();
+        } else {
+            return std::type_identity<void>();
+        }
+    }
+
+    template <class Result>
+    [[nodiscard]] static net::task<result<acknowledgements>>
+    value_after(net::task<result<operation_reply>> write)
+        requires std::is_void_v<Result>
+    {
+        return acknowledgements_of(std::move(write));
+    }
+
+    template <class Result>
+    [[nodiscard]] static net::task<result<Result>> value_after(net::task<result<operation_reply>> write)
+        requires(!std::is_void_v<Result>)
+    {
+        const result<operation_reply> written = co_await std::move(write);
+        // The write has happened, so refusing the members of a later release would only lose the known ones, too.
+        co_return decode_reply<Result>(written, crdt::unknown_members::skip);
+    }
+
     /// True if the object has local changes that are not in a batch yet.
     template <class T>
     [[nodiscard]] static bool has_delta(const operation_call& input) {
@@ -389,14 +498,15 @@ private:
         }
     }
 
-    template <class T, class Argument, class Body>
-    [[nodiscard]] keyspace_operation<T, Argument> add_operation(const std::string& name, Body body) {
+    /// body(objects, state, delta, argument, value) makes the change, and stores the encoded Result in `value`.
+    template <class T, class Argument, class Result, class Body>
+    [[nodiscard]] keyspace_operation<T, Argument, Result> add_operation(const std::string& name, Body body) {
         using stored = stored_type<T>;
         declare_if_default<T>();
         if constexpr (expirable<stored>) {
             add_deadline_setter(&set_deadline<T>);
         }
-        return keyspace_operation<T, Argument>(define_raw(name, [body](const operation_call& input) {
+        return keyspace_operation<T, Argument, Result>(define_raw(name, [body](const operation_call& input) {
             if (input.lifetime && !expirable<stored>) {
                 throw_error(errc::invalid_request,
                             "a lifetime needs a counter, set, map, value or crdt::expiring");
@@ -404,16 +514,17 @@ private:
             const bool had_delta = has_delta<stored>(input);
             object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
+            bytes value;
             change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
-                body(input.objects, state, delta, argument);
+                body(input.objects, state, delta, argument, value);
             });
             const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
-                if (input.lifetime) {
+                if (input.lifetime && !(input.keeps_deadline && target.deadline())) {
                     target.expire_after(*input.lifetime);
                 }
             }
-            return operation_effect{has_own_delta};
+            return operation_effect{has_own_delta, std::move(value)};
         }));
     }
 

@@ -96,17 +96,6 @@ private:
     std::uint32_t shard_;
 };
 
-/// Returns the result of an operation. If that is malformed, the outcome is `unknown`.
-template <class Reply>
-[[nodiscard]] result<Reply> decode_reply(const result<operation_reply>& reply) {
-    try {
-        const bool has_value = reply || reply.outcome == outcome::unconfirmed;
-        return {reply, has_value ? crdt::decode<Reply>(reply.value.value) : Reply()};
-    } catch (const crdt::decode_error& e) {
-        return result<>::unknown(errc::protocol_violation, e.what());
-    }
-}
-
 /// A search of all shards for the cells of some fields. It skips the fields that have no cells.
 struct cell_search {
     std::vector<const field_definition*> fields;

@@ -64,6 +64,8 @@ struct operation_call {
     std::optional<std::chrono::microseconds> lifetime;
     /// Null unless raw_keyspace::set_companions() was called.
     shard_companion* companion = nullptr;
+    /// See request_options.
+    bool keeps_deadline = false;
 };
 
 struct operation_effect {
@@ -79,6 +81,20 @@ struct operation_reply {
     acknowledgements acknowledged = {};
     std::vector<std::byte> value = {};
 };
+
+/// Returns the result of an operation. If that is malformed, the outcome is `unknown`.
+template <class Reply>
+[[nodiscard]] result<Reply> decode_reply(const result<operation_reply>& reply,
+                                         crdt::unknown_members unknown = crdt::unknown_members::refuse) {
+    try {
+        const bool has_value = reply || reply.outcome == outcome::unconfirmed;
+        return {reply, has_value ? crdt::decode<Reply>(reply.value.value, unknown) : Reply()};
+    } catch (const crdt::decode_error& e) {
+        return result<>::unknown(
+            errc::protocol_violation,
+            std::string("expected that the replica's operation has the same type of result: ") + e.what());
+    }
+}
 
 using operation_body = std::function<operation_effect(const operation_call&)>;
 
@@ -133,6 +149,9 @@ public:
     /// Subscribes to patches. For a single key, too, they start from bottom, and `on_loaded` is called.
     [[nodiscard]] subscription follow(replication::detail::follow_request request,
                                       replication::detail::patch_callback callback);
+
+    /// Returns the store with the copies that follow() reports on.
+    [[nodiscard]] const object_store& followed_objects();
 
     /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
     [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
