@@ -4,15 +4,18 @@
 //   auto delta = audit.append(here, "started");
 //   delta.join(audit.trim(1000));                   // keeps the newest 1,000 entries
 //   for (const std::string& each : audit) { ... }   // oldest first
+//   auto page = audit.since(cursor);                // the entries that this reader has not seen
+//   cursor = page.next;
 //
 // All replicas order the entries alike. An entry follows all entries that its writer had seen. Concurrent entries are
 // ordered by their Lamport times, and then by replica. An entry is visible as soon as it arrives, even if earlier ones
 // are missing or lost for good; in a `sequence`, it would wait for its neighbour.
 //
 // trim() removes entries that its replica has seen, and all earlier entries of the same writers. It leaves one number
-// per writer, until that is collected (gc.hpp). Appending and joining an entry take O(log n). A copy shares the entries
-// with its source, in chunks of 128, and may be used by another thread. Source: L. Lamport, Time, Clocks, and the
-// Ordering of Events in a Distributed System (1978).
+// per writer. While the log has entries, collection (gc.hpp) keeps the numbers of their writers, and one for each node,
+// so that since() can report gaps. Appending and joining an entry take O(log n). A copy shares the entries with its
+// source, in chunks of 128, and may be used by another thread. Source: L. Lamport, Time, Clocks, and the Ordering of
+// Events in a Distributed System (1978).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -40,6 +43,41 @@
 #include <vector>
 
 namespace phoenix::crdt {
+
+namespace detail {
+class log_chains;
+}
+
+/// The entries of one append_log that a reader has seen; none at first. It is valid on all replicas of that log and at
+/// any time, and is serializable (bytes.hpp). It holds four numbers for each writer whose entries it has passed.
+class log_cursor {
+public:
+    static constexpr bool is_canonical = true;
+
+    friend bool operator==(const log_cursor&, const log_cursor&) = default;
+
+    void write(byte_writer& out) const;
+    [[nodiscard]] static log_cursor read(byte_reader& in);
+
+private:
+    friend detail::log_chains;
+
+    /// The entries of a writer whose times are above `after`, and at most `until`.
+    struct run {
+        replica_id writer;
+        std::uint64_t after = 0;
+        std::uint64_t until = 0;
+
+        friend bool operator==(const run&, const run&) = default;
+    };
+
+    /// Returns the end of the run that continues after `time`, or else `time`.
+    [[nodiscard]] std::uint64_t seen_until(const replica_id& writer, std::uint64_t time) const noexcept;
+    void add(run added);
+
+    /// Ascending, and none touches another. A writer has several while an entry between them has not arrived.
+    std::vector<run> runs_;
+};
 
 namespace detail {
 
@@ -183,6 +221,50 @@ private:
     std::size_t size_ = 0;
 };
 
+/// The Lamport time of an entry, from 1 on, and its writer.
+using log_position = std::pair<std::uint64_t, replica_id>;
+
+/// The entries of a log by writer. Each is linked to the time of its writer's previous entry, or to 0 if the writer
+/// knew of none. Times have holes, so only the links show whether an earlier entry is still to come.
+class log_chains {
+public:
+    void link(const log_position& where, std::uint64_t previous);
+    void unlink(const log_position& where);
+    void drop(const version_vector& trimmed);
+    void keep_only(std::span<const replica_id> writers);
+
+    /// Precondition: the entry is linked.
+    [[nodiscard]] std::uint64_t previous(const log_position& where) const;
+    /// Returns 0 if the writer has no entries.
+    [[nodiscard]] std::uint64_t latest(const replica_id& writer) const noexcept;
+
+    /// Moves the cursor past the trimmed entries. Returns true if it had not seen all of them.
+    [[nodiscard]] static bool pass_trimmed(log_cursor& cursor, const version_vector& trimmed);
+    /// Moves the cursor past the first `limit` entries that it has not seen, and returns them in ascending order.
+    [[nodiscard]] std::vector<log_position> pass_unseen(log_cursor& cursor, std::size_t limit) const;
+    /// Returns the latest entry of each writer up to which the cursor has seen all.
+    [[nodiscard]] version_vector seen_by(const log_cursor& cursor) const;
+
+    /// Returns the numbers of `trimmed` that outlast a collection.
+    [[nodiscard]] version_vector evidence_in(const version_vector& trimmed) const;
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const;
+
+private:
+    using links = shared_chunks<std::uint64_t, std::uint64_t>;
+
+    struct chain {
+        replica_id writer;
+        links times;
+    };
+
+    [[nodiscard]] const chain* find(const replica_id& writer) const noexcept;
+    void erase_empty() noexcept;
+
+    /// Sorted by writer. None is empty.
+    std::vector<chain> chains_;
+};
+
 } // namespace detail
 
 template <std::copyable Entry>
@@ -192,6 +274,16 @@ public:
     static constexpr bool keeps_values = true;
 
     using value_type = Entry;
+
+    /// The result of since().
+    struct page {
+        /// In the order of the log.
+        std::vector<Entry> entries = {};
+        /// True if entries were trimmed, were removed or have expired before the cursor saw them.
+        bool has_gap = false;
+        /// The cursor of the next call.
+        log_cursor next = {};
+    };
 
     class editor : public detail::state_editor<append_log> {
     public:
@@ -207,6 +299,8 @@ public:
         }
 
         void trim(std::size_t kept) { this->delta().join(this->state().trim(kept)); }
+
+        void trim(const log_cursor& seen) { this->delta().join(this->state().trim(seen)); }
     };
 
     /// Throws errc::limit_exceeded if the Lamport time has reached 2^64 - 1.
@@ -216,7 +310,8 @@ public:
     void append(Entry entry) __attribute__((
         unavailable("pass the writer's replica_id, or take an editor: [](auto log) { log.append(entry); }")));
 
-    /// Removes the oldest entries, so that at most `kept` are left.
+    /// Removes the first entries, so that at most `kept` are left. The order knows no clock: the entries of a replica
+    /// that was cut off stand where it lost contact, and go first even if they have only just arrived.
     append_log trim(std::size_t kept) {
         append_log delta;
         auto oldest = entries_.begin();
@@ -225,6 +320,28 @@ public:
         }
         join(delta);
         return delta;
+    }
+
+    /// Removes the entries that a reader has seen, and never another one. So it keeps those that follow a missing entry
+    /// of their writer, until the reader has passed that one.
+    append_log trim(const log_cursor& seen) {
+        append_log delta;
+        delta.trimmed_ = chains_.seen_by(seen);
+        join(delta);
+        return delta;
+    }
+
+    /// Returns the first `limit` entries that a cursor of this log has not seen, wherever they stand. A reader that
+    /// goes on with `next` gets no entry twice, and misses only trimmed ones. These are a gap, unless collection has
+    /// dropped their last trace: see docs/reference/types.md. Takes O(log n) for each entry that it returns and for
+    /// each writer, and copies the cursor.
+    [[nodiscard]] page since(const log_cursor& cursor, std::size_t limit = 1000) const {
+        page found{.next = cursor};
+        found.has_gap = detail::log_chains::pass_trimmed(found.next, trimmed_);
+        for (const position& where : chains_.pass_unseen(found.next, limit)) {
+            found.entries.push_back(entries_.find(where)->second);
+        }
+        return found;
     }
 
     [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
@@ -246,15 +363,14 @@ public:
 
     void start_above(const used_numbers& used) noexcept { start_ = std::max(start_, used.dots); }
 
-    [[nodiscard]] bool has_garbage() const noexcept { return !trimmed_.empty(); }
+    [[nodiscard]] bool has_garbage() const { return chains_.evidence_in(trimmed_).size() < trimmed_.size(); }
 
     [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
-        return trimmed_.at(writer) > 0 ||
-               std::ranges::any_of(entries_, [&](const auto& each) { return each.first.second == writer; });
+        return trimmed_.at(writer) > 0 || chains_.latest(writer) > 0;
     }
 
     void collect(const append_log& stable, const replica_id& here) {
-        version_vector later;
+        version_vector later = chains_.evidence_in(trimmed_);
         for (const version_vector::entry each : trimmed_) {
             if (each.counter > stable.trimmed_.at(each.replica)) {
                 later.advance(each.replica, each.counter);
@@ -268,6 +384,7 @@ public:
         entries_.erase_if(
             [](const position& /*where*/) { return true; },
             [&](const position& where) { return !std::ranges::binary_search(writers, where.second); });
+        chains_.keep_only(writers);
     }
 
     [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const noexcept {
@@ -293,7 +410,7 @@ public:
                 cursor.is_done = false;
                 break;
             }
-            part.entries_.assign(each->first, each->second);
+            part.put(each->first, chains_.previous(each->first), each->second);
         }
         return part;
     }
@@ -313,7 +430,7 @@ public:
         }
         std::vector<position> added;
         for (const auto& [where, entry] : delta.entries_) {
-            if (!covers(where, entry)) {
+            if (!covers(delta, where, entry)) {
                 added.push_back(where);
                 if (const auto replaced = entries_.find(where); replaced != entries_.end()) {
                     splices.remove(static_cast<std::size_t>(std::distance(entries_.begin(), replaced)),
@@ -351,22 +468,23 @@ public:
             drop_trimmed(theirs.latest_trimmed());
         }
         for (const auto& [where, entry] : theirs.entries_) {
-            if (!covers(where, entry)) {
-                entries_.assign(where, entry);
+            if (!covers(theirs, where, entry)) {
+                put(where, theirs.chains_.previous(where), entry);
             }
         }
     }
 
     [[nodiscard]] bool leq(const append_log& theirs) const {
         return trimmed_.leq(theirs.trimmed_) && std::ranges::all_of(entries_, [&](const auto& each) {
-                   return theirs.covers(each.first, each.second);
+                   return theirs.covers(*this, each.first, each.second);
                });
     }
 
     [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed_.empty(); }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        return meter(trimmed_) + entries_.size() * sizeof(*entries_.begin()) + meter.elements(entries_);
+        return meter(trimmed_) + meter(chains_) + entries_.size() * sizeof(*entries_.begin()) +
+               meter.elements(entries_);
     }
 
     friend bool operator==(const append_log& one, const append_log& other) {
@@ -382,6 +500,7 @@ public:
         out.write_varint(size());
         for (const auto& [where, entry] : entries_) {
             write_value(out, where);
+            out.write_varint(where.first - chains_.previous(where));
             write_value(out, entry);
         }
     }
@@ -398,7 +517,11 @@ public:
             if (!made.empty() && where <= made.entries_.last_key()) {
                 byte_reader::fail_at(at, "entries in ascending order, each once");
             }
-            made.entries_.assign(where, read_value<value_slot<Entry>>(in));
+            const std::uint64_t distance = in.read_varint();
+            if (distance == 0 || distance > where.first) {
+                byte_reader::fail_at(at, "an entry that is later than its writer's previous one");
+            }
+            made.put(where, where.first - distance, read_value<value_slot<Entry>>(in));
         }
         return made;
     }
@@ -407,8 +530,7 @@ private:
     template <class...>
     friend class detail::converter;
 
-    /// The Lamport time of an entry, from 1 on, and its writer.
-    using position = std::pair<std::uint64_t, replica_id>;
+    using position = detail::log_position;
     using table = detail::shared_chunks<position, value_slot<Entry>>;
 
     class iterator {
@@ -448,18 +570,38 @@ private:
         detail::expect_within_limit(entry);
         const position next{next_time(), here};
         append_log delta;
-        delta.entries_.assign(next, entry);
-        entries_.assign(next, std::move(entry));
+        std::uint64_t previous = chains_.latest(here);
+        if (previous == 0 && trimmed_.at(here) > 0) {
+            // Other replicas may have collected this number. Their readers would wait for that entry, and see no gap.
+            previous = trimmed_.at(here);
+            delta.trimmed_.advance(here, previous);
+        }
+        delta.put(next, previous, entry);
+        put(next, previous, std::move(entry));
         return delta;
     }
 
+    void put(const position& where, std::uint64_t previous, value_slot<Entry> entry) {
+        try {
+            chains_.link(where, previous);
+            entries_.assign(where, std::move(entry));
+        } catch (...) {
+            if (entries_.find(where) == entries_.end()) {
+                chains_.unlink(where);
+            }
+            throw;
+        }
+    }
+
     /// Two different entries have the same position only if a replica id was reused. The greater encoding wins then.
-    [[nodiscard]] bool covers(const position& where, const value_slot<Entry>& entry) const {
+    [[nodiscard]] bool covers(const append_log& other, const position& where,
+                              const value_slot<Entry>& entry) const {
         const auto found = entries_.find(where);
         if (found == entries_.end()) {
             return is_trimmed(where);
         }
-        return encode(entry) <= encode(found->second);
+        return std::pair(encode(entry), other.chains_.previous(where)) <=
+               std::pair(encode(found->second), chains_.previous(where));
     }
 
     [[nodiscard]] std::uint64_t latest_trimmed() const noexcept {
@@ -495,12 +637,15 @@ private:
     void drop_trimmed(std::uint64_t until) {
         entries_.erase_if([&](const position& where) { return where.first <= until; },
                           [&](const position& where) { return is_trimmed(where); });
+        chains_.drop(trimmed_);
     }
 
     /// For each writer, the time up to which its entries are removed.
     version_vector trimmed_;
     /// Contains no trimmed entry.
     table entries_;
+    /// Has the same positions as `entries_`.
+    detail::log_chains chains_;
     std::uint64_t start_ = 0;
 };
 

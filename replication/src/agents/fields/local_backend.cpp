@@ -37,8 +37,14 @@ void local_backend::note_change() {
 
 void local_backend::remove(field_operation& removal) {
     removal.apply_locally(writer_);
-    deadline_ = net::no_deadline;
+    start_anew();
     note_change();
+}
+
+void local_backend::start_anew() noexcept {
+    deadline_ = net::no_deadline;
+    // An emptied state numbers its writes from 1 again. The cursor of a log would take them for those that it has seen.
+    writer_.incarnation = context_.next_writer();
 }
 
 net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
@@ -76,7 +82,7 @@ std::vector<node_id> local_backend::replicas() const {
 
 void local_backend::expire() {
     if (deadline_ != net::no_deadline && context_.loop.now() >= deadline_) {
-        deadline_ = net::no_deadline;
+        start_anew();
         ++revision_;
         slot_.clear_local();
         context_.watches.clear(slot_.key(), true);

@@ -31,8 +31,9 @@ private:
     void expire();
     void note_change();
     void remove(field_operation& removal);
+    void start_anew() noexcept;
 
-    const crdt::replica_id writer_{slot_.node(), context_.next_writer()};
+    crdt::replica_id writer_{slot_.node(), context_.next_writer()};
     std::uint64_t revision_ = 0;
     net::monotonic_time deadline_ = net::no_deadline;
 };
