@@ -338,6 +338,22 @@ struct lamp {
     agents::field<std::string> mode;
 };
 
+net::task<> supervise(node& node) {
+    std::set<std::string> lamps;
+    const subscription watching = node.agents().on_change<lamp>([&](const agents::agent_event& event) {
+        if (event.kind == change_kind::added) {
+            lamps.emplace(event.agent);
+        } else if (event.kind != change_kind::changed) { // removed or expired
+            lamps.erase(std::string(event.agent));
+        }
+    });
+    agents::agent<lamp> hall = node.open_agent<lamp>("hall");
+    co_await or_throw(hall.mode.set("on"));
+    while (!lamps.contains("hall")) {
+        co_await net::sleep_for(1ms);
+    }
+}
+
 struct sales_machine final : raft::state_machine {
     std::uint64_t sold = 0;
     std::uint64_t refunded = 0;
@@ -412,6 +428,45 @@ net::task<> use_keyspace(node& node) {
     const result<key_page> page = co_await carts.list<basket>("cart:", 0, 1000, majority, 1s);
     page.throw_if_failed();
     BOOST_TEST(page.value.keys == std::vector<std::string>{"cart:17"});
+}
+
+net::task<> use_quota(node& node) {
+    keyspace& quotas = node.open_keyspace({.name = "quotas", .shards = 8, .factor = 3});
+    const auto take = quotas.define<counter, std::int64_t>("take", [](auto used, std::int64_t amount) {
+        const std::int64_t left = 100 - used->value() - amount;
+        if (left >= 0) {
+            used.increment(amount);
+        }
+        return left; // negative if the request is refused
+    });
+    co_await settle();
+
+    const std::string key = "quota:ann";
+    request_options window{.lifetime = 1min, .keeps_deadline = true};
+    const std::uint32_t shard = quotas.shard_of(key);
+    const std::vector<node_id> replicas = quotas.status(shard).replicas;
+    window.preferred = replicas.empty() ? node_id() : replicas[shard % replicas.size()];
+    const result<std::int64_t> left =
+        co_await quotas.update(take, key, 1, consistency_level::local, 1s, window);
+    const bool is_allowed = left && left.value >= 0;
+    BOOST_TEST((is_allowed && left.value >= 97));
+}
+
+net::task<> use_inbox(node& node) {
+    auto inbox = node.open<crdt::append_log<std::string>>("inbox");
+    inbox.update([](auto log) { log.append("tea"); });
+    co_await settle();
+    std::vector<std::string> orders;
+    bool has_lost_orders = false;
+    crdt::log_cursor cursor; // or crdt::decode<crdt::log_cursor>(saved)
+    const auto page = inbox->since(cursor);
+    orders.insert(orders.end(), page.entries.begin(), page.entries.end());
+    has_lost_orders |= page.has_gap;
+    cursor = page.next;
+    BOOST_TEST((orders.size() == 3 && !has_lost_orders));
+    co_await settle();
+    inbox.shrink([&](auto log) { log.trim(cursor); }); // removes only the entries that were read
+    BOOST_TEST(inbox->empty());
 }
 
 net::task<> use_causal(node& node) {
@@ -651,6 +706,20 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
     BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
     BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_quota_is_one_request) {
+    on_three_nodes(use_quota);
+}
+
+BOOST_AUTO_TEST_CASE(an_inbox_is_read_from_a_cursor) {
+    on_three_nodes(use_inbox);
+}
+
+BOOST_AUTO_TEST_CASE(a_supervisor_watches_all_agents) {
+    net::loop loop;
+    node node(loop, lone_options(), agents::schema().add<lamp>("lamp"));
+    BOOST_TEST(loop.run(net::when_any(supervise(node), node.run())).index() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_message_reaches_all_nodes) {

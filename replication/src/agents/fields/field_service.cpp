@@ -10,6 +10,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "agents/fields/agent_search.hpp"
+#include "agents/fields/agent_watch.hpp"
 #include "agents/fields/field_cell.hpp"
 #include "agents/fields/tier_backend.hpp"
 #include "agents/fields/value_register.hpp"
@@ -104,7 +105,7 @@ void field_service::place_fields(std::uint32_t shards,
         }
         keyspace*& space = spaces_[rules.factor()];
         if (space == nullptr) {
-            // Fields never ask these keyspaces for a prefix, in which an id would be incomplete.
+            // A prefix in these keyspaces must end before the id, since a part of an id would choose a wrong shard.
             space = &open_keyspace({.name = fmt::format("phoenix.fields/{}", rules.factor()),
                                     .shards = shards,
                                     .factor = static_cast<std::uint32_t>(rules.factor()),
@@ -202,6 +203,25 @@ net::task<result<agent_page>> field_service::list_ids(replication::detail::cpp_t
     co_return co_await search.run();
 }
 
+subscription field_service::watch_agents(replication::detail::cpp_type state,
+                                         std::function<void(const agent_event&)> callback,
+                                         std::function<void()> on_loaded) {
+    const std::string& kind = schema_.kind_of(state).name;
+    std::vector<const field_definition*> fields = fields_of(kind);
+    std::erase_if(fields, [](const field_definition* each) {
+        return !each->has_cells() && each->declared.consistency() != tier::consensus;
+    });
+    if (fields.empty()) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format("watching each {}: expected a field in the tier crdt, persistent or consensus",
+                        kind));
+    }
+    return std::make_shared<agent_watch>(context_, std::move(fields), std::move(callback),
+                                         std::move(on_loaded))
+        ->start();
+}
+
 net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_time deadline) {
     const std::string_view name = emptied->definition().name;
     try {
@@ -249,6 +269,7 @@ net::task<> field_service::keep_up() {
         server_.drop_lapsed_turns();
         conflicts_.follow_copies();
         watch_copies();
+        watches_.announce({group_event::kind::upkeep});
     }
 }
 

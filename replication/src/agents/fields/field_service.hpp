@@ -83,6 +83,10 @@ private:
                                            std::string cursor, std::size_t limit, consistency_level wanted,
                                            net::nanoseconds timeout) override;
 
+    subscription watch_agents(replication::detail::cpp_type state,
+                              std::function<void(const agent_event&)> callback,
+                              std::function<void()> on_loaded) override;
+
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
     /// Copies the write_times of a field that has become empty to another field, so that the agent's version grows.
     [[nodiscard]] net::task<> pass_on_times(field_slot* emptied, net::monotonic_time deadline);

@@ -85,6 +85,19 @@ struct agent_page {
     std::string next = {};
 };
 
+/// A change of one field of an agent: see agent_service::on_change(). Valid during the callback.
+struct agent_event {
+    /// The effect on the agent as a whole: `added` with its first field, and `removed` or `expired` with its last.
+    change_kind kind = change_kind::changed;
+    std::string_view agent;
+    /// The kind of the agent and the name of the field, such as "worker.owner".
+    std::string_view field;
+    /// False if the field is empty now.
+    bool has_value = false;
+    /// After agent::reach() with this token, reads see the change, whichever replica answers them.
+    causal_token token = {};
+};
+
 /// The administration of all agents of a node.
 ///
 ///   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
@@ -116,6 +129,21 @@ public:
                         limit, wanted, timeout);
     }
 
+    /// Reports the agents of a struct, whether they are open or not: first each field that has a value, and then each
+    /// change. It covers the tiers `crdt`, `persistent` and `consensus`. Calls `on_loaded`, if given, once all present
+    /// agents are reported; that waits for this node to load, for a replica of each shard, and for the fields' group.
+    ///
+    /// Changes of a field in quick succession share an event, and events of different fields may come in any order. An
+    /// event does not prove that the value differs. The node keeps a copy of the fields that are not on all nodes, like
+    /// keyspace::on_change_prefix(), and throws like that. Also throws errc::unknown_type if State is not in the
+    /// schema, and errc::invalid_options if it has no field in these tiers.
+    template <class State>
+    [[nodiscard]] subscription on_change(std::function<void(const agent_event&)> callback,
+                                         std::function<void()> on_loaded = {}) {
+        return watch_agents(replication::detail::cpp_type_of<State>(), std::move(callback),
+                            std::move(on_loaded));
+    }
+
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Needs a majority of each
     /// shard. Throws like field::read().
     [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
@@ -144,6 +172,10 @@ private:
                                                                  std::string prefix, std::string cursor,
                                                                  std::size_t limit, consistency_level wanted,
                                                                  net::nanoseconds timeout) = 0;
+
+    [[nodiscard]] virtual subscription watch_agents(replication::detail::cpp_type state,
+                                                    std::function<void(const agent_event&)> callback,
+                                                    std::function<void()> on_loaded) = 0;
 
     /// Both throw like node::open_agent(). `index` is the position of a field in the struct.
     [[nodiscard]] virtual std::shared_ptr<const void>
