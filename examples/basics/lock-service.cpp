@@ -1,7 +1,7 @@
 // A lock on which three nodes agree. In three terminals:
 //   `lock-service 1 alice`, `lock-service 2 bob` and `lock-service 3 carol`. They create the group within a few seconds.
-// Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
-// others continue. Each new holder gets a higher number (a fencing token), so the protected resource can refuse
+// The processes take turns, for three seconds each. If you stop the holder, the next one follows at once; if you kill it,
+// after its lease of two seconds. Each new holder gets a higher fencing number, so the protected resource can refuse
 // requests from former holders.
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
@@ -15,16 +15,23 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
 
-net::task<> take_locks(raft::kv locks, std::string name) {
+net::task<> work(const raft::kv::held_lock& lock) {
+    std::cout << "it is my turn, with number " << lock.fencing_number() << std::endl;
+    co_await net::sleep_for(3s); // cancelled before the lock can be lost
+}
+
+net::task<> take_turns(raft::kv locks, std::string name) {
     for (;;) {
-        const auto taken = co_await locks.compare_and_set("lock", raft::kv::absent, name, 3s);
-        if (taken) {
-            std::cout << name << " has the lock, with number " << taken.value.value << std::endl;
-        } else if (taken.error != replication::errc::conflict) {
-            std::cerr << to_string(taken) << std::endl;
+        const replication::result<> done = co_await locks.with_lock("lock", name, 2s, work);
+        if (!done) {
+            std::cerr << to_string(done) << std::endl;
         }
-        co_await net::sleep_for(500ms);
     }
+}
+
+void show_holder(std::span<const raft::kv::event> events) {
+    const std::string& holder = events.back().value;
+    std::cout << (holder.empty() ? "nobody" : holder) << " has the lock" << std::endl;
 }
 
 int main(int count, char** arguments) {
@@ -44,5 +51,6 @@ int main(int count, char** arguments) {
     net::loop loop;
     replication::node node(loop, options);
     const raft::kv locks = node.open_kv("locks");
-    loop.run(net::when_any(net::until_signal(), node.run(), take_locks(locks, arguments[2])));
+    const replication::subscription holders = locks.on_change("lock", show_holder);
+    loop.run(net::when_any(net::until_signal(), node.run(), take_turns(locks, arguments[2])));
 }

@@ -175,21 +175,72 @@ net::task<> use_stock(node& node) {
     BOOST_TEST(is_sold);
 }
 
+net::task<> make_tea(const raft::kv::held_lock& lock) {
+    std::cout << "the kettle is mine, with number " << lock.fencing_number() << '\n';
+    co_await net::sleep_for(1s);
+}
+
 net::task<> use_lock(node& node) {
     raft::kv locks = node.open_kv("locks");
-    for (;;) {
-        const auto taken = co_await locks.compare_and_set("kettle", raft::kv::absent, "ann", 10s);
-        if (taken) {
-            std::cout << "the kettle is mine\n";
-            const auto released = co_await locks.erase("kettle", taken.value);
-            released.throw_if_failed();
-            break;
-        }
-        co_await net::sleep_for(500ms); // another node has the lock, or there is no majority yet
-    }
+    co_await or_throw(locks.with_lock("kettle", "ann", 10s, make_tea));
+
     co_await net::sleep_for(5s);
     const auto holder = co_await locks.get("kettle");
-    BOOST_TEST(!holder.value_or_throw().has_value());
+    BOOST_TEST(!holder.value_or_throw().found.has_value());
+}
+
+net::task<> sweep(raft::kv jobs, const raft::kv::held_lock& lock) {
+    for (;;) {
+        const auto swept = co_await jobs.commit(raft::kv::transaction().expect(lock).put("swept", "today"));
+        std::cout << to_string(swept) << '\n';
+        co_await net::sleep_for(1min);
+    }
+}
+
+net::task<> stand_for_janitor(raft::kv jobs, std::string name) {
+    for (;;) {
+        const result<> ended = co_await jobs.with_lock("janitor", name, 5s, std::bind_front(sweep, jobs));
+        std::cout << "no longer the janitor: " << to_string(ended) << '\n';
+    }
+}
+
+net::task<> use_kv(node& node) {
+    raft::kv map = node.open_kv("map");
+    co_await net::when_any(stand_for_janitor(map, "ann"), net::sleep_for(15s));
+
+    std::map<std::string, std::string> routes;
+    const subscription following =
+        map.on_change_prefix("route/", [&](std::span<const raft::kv::event> events) {
+            for (const raft::kv::event& each : events) {
+                if (each.kind == change_kind::added || each.kind == change_kind::changed) {
+                    routes[each.key] = each.value;
+                } else {
+                    routes.erase(each.key);
+                }
+            }
+        });
+
+    const raft::kv::page listed = co_await or_throw(map.list("worker/", 1000));
+    raft::kv::watcher workers = map.watch_prefix("worker/", listed.watch_from);
+
+    raft::kv::transaction launch;
+    launch.expect("route/shop", raft::kv::absent).put("route/shop", "10.0.0.7").erase("route/beta");
+    result<raft::kv::receipt> done = co_await map.commit(launch);
+    if (done.outcome == outcome::unknown) {
+        done = co_await map.resolve(done.value.id);
+    }
+    if (done.error == errc::conflict) {
+        std::cout << done.value.key << " has revision " << done.value.found << '\n';
+    }
+
+    const raft::kv::receipt granted = co_await or_throw(map.grant(10s));
+    co_await or_throw(map.put("worker/7", "idle", granted.lease));
+    co_await or_throw(map.renew(granted.lease)); // within every 10 s
+
+    const std::vector<raft::kv::event> changes = co_await workers.next();
+    BOOST_TEST(changes.at(0).key == "worker/7");
+    co_await net::sleep_for(1s);
+    BOOST_TEST(routes.at("route/shop") == "10.0.0.7");
 }
 
 // --- The guides.
@@ -598,6 +649,10 @@ BOOST_AUTO_TEST_CASE(each_node_sells_from_one_stock) {
 
 BOOST_AUTO_TEST_CASE(each_node_gets_the_lock_and_releases_it) {
     on_three_nodes(use_lock);
+}
+
+BOOST_AUTO_TEST_CASE(a_kv_has_transactions_leases_events_and_elections) {
+    on_three_nodes(use_kv);
 }
 
 BOOST_AUTO_TEST_CASE(structs_and_records_are_replicated) {

@@ -46,6 +46,7 @@ int main(int count, char** arguments) {
           &run_sessions},
          {"raft", "a Raft group under all kinds of faults, with clients on every node, and changing members",
           &run_raft},
+         {"kv", "like raft, with the transactions, leases, events and locks of a raft::kv", &run_kv},
          {"causal", "operations are delivered once and after their dependencies, under all kinds of faults",
           &run_causal},
          {"placement",

@@ -3,8 +3,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 
-#include "raft/consensus/consensus.hpp"
-
 #include <algorithm>
 #include <chrono>
 #include <system_error>
@@ -16,23 +14,21 @@ using replication::raft::testing::operation_kind;
 using replication::raft::testing::register_operation;
 namespace raft = replication::raft;
 
-namespace {
-
-/// Lengthens a timeout for long links. Otherwise most outcomes would stay unknown, and the history hard to check.
-[[nodiscard]] net::nanoseconds patience_with(const raft::group& group, net::nanoseconds least) {
-    return group.core() != nullptr ? std::max(least, group.core()->election_timeout() * 3 / 2) : least;
+raft::group raft_clients::open(test_node& own) {
+    const node_id id = own.options.id;
+    states_[id] =
+        std::make_shared<register_file>(filler_bytes_, [this, id](raft::log_index index, std::uint64_t hash) {
+            note_applied(id, index, hash);
+        });
+    return own->open_group("registers", states_[id]);
 }
 
-} // namespace
-
-std::uint64_t raft_clients::now() const noexcept {
-    return static_cast<std::uint64_t>(world_.elapsed().count()) + 1;
-}
-
-void raft_clients::blame(const std::string& what) {
-    if (wrong_.empty()) {
-        wrong_ = what;
-    }
+void raft_clients::spawn(net::scope& children, test_node& own, raft::group group) {
+    const register_file* const state = states_.at(own.options.id).get();
+    children.spawn(use(group, state));
+    children.spawn(use(group, state));
+    children.spawn(resolve(group));
+    children.spawn(watch(group));
 }
 
 void raft_clients::note_applied(node_id node, raft::log_index index, std::uint64_t hash) {
@@ -125,11 +121,11 @@ void raft_clients::record(const open_write& which,
 }
 
 net::task<> raft_clients::lock(raft::group group) {
-    const net::nanoseconds began = world_.elapsed();
+    const net::nanoseconds began = world_->elapsed();
     const register_command wanted{register_command::kind::lock};
     const replication::result<replication::raft::receipt> found = co_await group.propose(wanted.encode(), 1s);
     if (found.is_ok() && crdt::decode<std::uint64_t>(found.value.reply) == 1) {
-        locks_[found.value.index] = {began, world_.elapsed()};
+        locks_[found.value.index] = {began, world_->elapsed()};
     }
 }
 
@@ -170,13 +166,8 @@ std::string raft_clients::judge() const {
         last = &each;
     }
     for (std::size_t position = 0; position < histories_.size(); ++position) {
-        if (!raft::testing::is_linearizable(histories_[position])) {
-            const register_operation found = raft::testing::first_contradiction(histories_[position]);
-            constexpr std::array names{"read", "write", "swap"};
-            return "register " + std::to_string(position) + " was not linearizable: the " +
-                   names.at(static_cast<std::size_t>(found.kind)) + " of " + std::to_string(found.value) +
-                   " from " + std::to_string(found.begin) + " to " + std::to_string(found.end) +
-                   " ns contradicts what clients had seen before";
+        if (std::string wrong = judge_register(position, histories_[position]); !wrong.empty()) {
+            return wrong;
         }
     }
     return {};

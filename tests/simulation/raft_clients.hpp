@@ -4,43 +4,33 @@
 // nodes must execute the same commands, and each watch must return exactly these commands.
 #pragma once
 
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
 #include "../replication/raft/linearizable.hpp"
+#include "group_clients.hpp"
 #include "register_file.hpp"
 
 #include <array>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
 namespace phoenix::simulation {
 
-class raft_clients {
+class raft_clients final : public group_clients {
 public:
-    explicit raft_clients(const net::sim::world& in) noexcept : world_(in) {}
+    /// See register_file for `filler_bytes`.
+    explicit raft_clients(std::size_t filler_bytes) noexcept : filler_bytes_(filler_bytes) {}
 
-    /// Reads, writes and locks at random, until the task is cancelled.
-    [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state);
+    [[nodiscard]] replication::raft::group open(test_node& own) override;
+    void spawn(net::scope& children, test_node& own, replication::raft::group group) override;
 
-    /// Calls group.resolve() for any client's write that has an unknown outcome. Runs until the task is cancelled.
-    [[nodiscard]] net::task<> resolve(replication::raft::group group);
+    [[nodiscard]] std::uint64_t digest(node_id node) const override { return states_.at(node)->hash; }
 
-    [[nodiscard]] net::task<> watch(replication::raft::group group);
-
-    void note_applied(node_id node, replication::raft::log_index index, std::uint64_t hash);
-
-    /// Stops the clients from starting new operations.
-    void stop() noexcept { is_running_ = false; }
-
-    /// The number of operations that have succeeded.
-    [[nodiscard]] std::uint64_t operations() const noexcept { return operations_; }
-
-    /// Returns the first violation, or an empty string.
-    [[nodiscard]] std::string judge() const;
+    [[nodiscard]] std::string judge() const override;
 
 private:
     struct open_write {
@@ -55,15 +45,20 @@ private:
         net::nanoseconds learned;
     };
 
+    /// Reads, writes and locks at random, until the task is cancelled.
+    [[nodiscard]] net::task<> use(replication::raft::group group, const register_file* state);
+    /// Calls group.resolve() for any client's write that has an unknown outcome. Runs until the task is cancelled.
+    [[nodiscard]] net::task<> resolve(replication::raft::group group);
+    [[nodiscard]] net::task<> watch(replication::raft::group group);
+    void note_applied(node_id node, replication::raft::log_index index, std::uint64_t hash);
     [[nodiscard]] net::task<> read(replication::raft::group group, const register_file* state,
                                    std::size_t index);
     [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted);
     [[nodiscard]] net::task<> lock(replication::raft::group group);
     void record(const open_write& which, const replication::result<replication::raft::receipt>& found);
-    [[nodiscard]] std::uint64_t now() const noexcept;
-    void blame(const std::string& what);
 
-    const net::sim::world& world_;
+    const std::size_t filler_bytes_;
+    std::map<node_id, std::shared_ptr<register_file>> states_;
     std::array<std::vector<replication::raft::testing::register_operation>, register_file::registers>
         histories_;
     /// The state after each executed command, as a hash.
@@ -71,10 +66,7 @@ private:
     /// The times of each successful request for the lock, by the log index of the request.
     std::map<replication::raft::log_index, held_lock> locks_;
     std::vector<open_write> open_;
-    std::string wrong_;
     std::uint64_t last_value_ = 0;
-    std::uint64_t operations_ = 0;
-    bool is_running_ = true;
 };
 
 } // namespace phoenix::simulation

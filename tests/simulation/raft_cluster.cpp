@@ -55,9 +55,10 @@ namespace {
 } // namespace
 
 raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
-                           net::sim::journal_sink journal)
-    : shape_(std::move(shape)), random_(seed, "raft"), clients_(world()),
+                           group_clients& clients, net::sim::journal_sink journal)
+    : shape_(std::move(shape)), random_(seed, "raft"), clients_(clients),
       cluster_(seed, options, std::move(journal)) {
+    clients_.begin(world_);
     for (node_id id = 1; id <= shape_.nodes; ++id) {
         add_machine(id);
     }
@@ -117,11 +118,7 @@ net::task<> raft_cluster::inflict_damage(host& own) {
 }
 
 void raft_cluster::open_group(host& own) {
-    own.state = std::make_shared<register_file>(shape_.filler_bytes,
-                                                [this, &own](raft::log_index index, std::uint64_t hash) {
-                                                    clients_.note_applied(own.options.id, index, hash);
-                                                });
-    own.group = own->open_group("registers", own.state);
+    own.group = clients_.open(own);
     own.group->follow_members(0);
     own.change_wanted = &own.keep<net::event>();
 }
@@ -130,10 +127,7 @@ net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, host& o
     children.spawn(own->run());
     children.spawn(all->administer(own));
     children.spawn(all->make_change(own));
-    children.spawn(all->clients_.use(*own.group, own.state.get()));
-    children.spawn(all->clients_.use(*own.group, own.state.get()));
-    children.spawn(all->clients_.resolve(*own.group));
-    children.spawn(all->clients_.watch(*own.group));
+    all->clients_.spawn(children, own, *own.group);
     co_await children.join();
 }
 
@@ -270,7 +264,8 @@ bool raft_cluster::is_settled() const {
                const host& first = cluster_[1];
                return core.leader() && core.log().members().is_voter(core.self()) &&
                       !core.log().members().is_joint() && each.group->applied() == core.log().last() &&
-                      core.log().last() == first.group->applied() && each.state->hash == first.state->hash;
+                      core.log().last() == first.group->applied() &&
+                      clients_.digest(each.options.id) == clients_.digest(first.options.id);
            });
 }
 

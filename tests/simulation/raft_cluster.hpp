@@ -6,7 +6,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/options.hpp>
 
-#include "raft_clients.hpp"
+#include "group_clients.hpp"
 #include "raft_safety.hpp"
 #include "scenario_nodes.hpp"
 
@@ -35,12 +35,13 @@ struct raft_shape {
 
 class raft_cluster {
 public:
-    raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
+    /// `clients` must outlive the cluster.
+    raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape, group_clients& clients,
                  net::sim::journal_sink journal);
 
     [[nodiscard]] net::sim::world& world() noexcept { return cluster_.world; }
 
-    [[nodiscard]] raft_clients& clients() noexcept { return clients_; }
+    [[nodiscard]] group_clients& clients() noexcept { return clients_; }
 
     /// Like world::run_until(), but checks the safety properties after each step, and stops at the first violation.
     bool run_until(const std::function<bool()>& done, net::nanoseconds at_most);
@@ -102,7 +103,6 @@ private:
         bool has_empty_disk = false;
         bool has_changed_byte = false;
         /// The other members are valid while the node runs.
-        std::shared_ptr<register_file> state;
         std::optional<replication::raft::group> group;
         /// Set to make the process request a random change of the group.
         net::event* change_wanted = nullptr;
@@ -121,7 +121,7 @@ private:
 
     raft_shape shape_;
     net::sim::random_source random_;
-    raft_clients clients_;
+    group_clients& clients_;
     raft_safety safety_;
     mutable std::vector<raft_safety::member> running_;
     bool is_bootstrapped_ = false;

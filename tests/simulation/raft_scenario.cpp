@@ -1,5 +1,9 @@
 // A Raft group of 3, 5 or 7 nodes serves clients on every node. Meanwhile, networks, disks, processes and clocks fail,
 // the membership changes, and the leadership is transferred. In some runs, the links are long or slow.
+//
+// The scenarios `raft` and `kv` differ in their state machines and clients.
+#include "kv_clients.hpp"
+#include "raft_clients.hpp"
 #include "raft_cluster.hpp"
 #include "scenarios.hpp"
 
@@ -117,20 +121,20 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     }
     nodes.clients().stop();
     nodes.run_for(100ms);
+    if (!nodes.run_until([&] { return nodes.clients().obstacle().empty(); }, 60s)) {
+        return std::string(nodes.clients().obstacle());
+    }
     return nodes.run_until([&] { return nodes.is_settled(); }, 60s)
                ? ""
                : "the nodes did not reach the same state";
 }
 
-} // namespace
-
-net::sim::outcome run_raft(const net::sim::run_options& options) {
-    net::sim::random_source random(options.seed, "raft scenario");
-    const raft_shape shape = draw_raft_shape(random);
+[[nodiscard]] net::sim::outcome run_group(const net::sim::run_options& options, const raft_shape& shape,
+                                          group_clients& clients, net::sim::random_source& random) {
     const bool has_disks = !shape.service.directory.empty();
     const auto chosen =
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
-    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape,
+    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape, clients,
                        options.journal);
     nodes.run_until([&] { return nodes.is_complete(); }, 10s + 50 * shape.round_trip);
     disturb(nodes, chosen, random);
@@ -150,6 +154,28 @@ net::sim::outcome run_raft(const net::sim::run_options& options) {
     }
     found.operations = nodes.clients().operations();
     return found;
+}
+
+} // namespace
+
+net::sim::outcome run_raft(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "raft scenario");
+    const raft_shape shape = draw_raft_shape(random);
+    raft_clients clients(shape.filler_bytes);
+    return run_group(options, shape, clients, random);
+}
+
+net::sim::outcome run_kv(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "kv scenario");
+    raft_shape shape = draw_raft_shape(random);
+    shape.nodes = random.below(3) == 0 ? 5 : 3;
+    const bool has_pauses = options.adjusted(draw_plan(options.seed, shape)).faults.pauses.every > 0s;
+    const auto lease = std::chrono::duration_cast<std::chrono::milliseconds>(400ms + 8 * shape.round_trip);
+    kv_clients clients({.history_bytes = std::size_t{64} << random.below(10),
+                        .filler_bytes = shape.filler_bytes,
+                        .lease = lease,
+                        .has_pauses = has_pauses});
+    return run_group(options, shape, clients, random);
 }
 
 } // namespace phoenix::simulation

@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
 #include "base/number_max.hpp"
@@ -11,6 +10,7 @@
 #include "node/backup/kv_restorer.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
+#include "raft/kv/kv_machine.hpp"
 
 #include <algorithm>
 #include <utility>

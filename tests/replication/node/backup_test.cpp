@@ -146,7 +146,7 @@ public:
                 .throw_if_failed();
             await(1, settings().put("serial", std::to_string(number))).throw_if_failed();
         }
-        return await(1, settings().put("lock", "ann", 1h)).value_or_throw();
+        return await(1, settings().put("lock", "ann", 1h)).value_or_throw().revision;
     }
 
     void remove_all() {
@@ -173,7 +173,7 @@ public:
     }
 
     [[nodiscard]] std::string setting(const std::string& key) {
-        const std::optional<raft::kv::item> found = await(1, settings().get(key)).value_or_throw();
+        const std::optional<raft::kv::item> found = await(1, settings().get(key)).value_or_throw().found;
         return found ? found->value : "missing";
     }
 
@@ -265,9 +265,25 @@ BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
     lab.await(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().restored == 45U);
     const raft::log_index next =
-        lab.await(1, lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h)).value_or_throw();
+        lab.await(1, lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h))
+            .value_or_throw()
+            .revision;
     BOOST_TEST(next.value > fence.value);
+    BOOST_TEST((lab.await(1, lab.settings().grant(1h)).value.lease > raft::lease_id{fence.value}));
     BOOST_TEST(lab.await(1, lab.settings().erase("lock", next)).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_restore_leaves_out_the_keys_of_leases) {
+    backup_lab lab;
+    const raft::lease_id lease = lab.await(1, lab.settings().grant(1h)).value_or_throw().lease;
+    lab.await(1, lab.settings().put("owner", "ann", lease)).throw_if_failed();
+    lab.await(1, lab.settings().put("seat", "ann")).throw_if_failed();
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    lab.await(1, lab.settings().erase("owner")).throw_if_failed();
+    lab.await(1, lab.settings().put("seat", "bob", lease)).throw_if_failed();
+    BOOST_TEST(lab.restore({.overwrite = true}).expired == 1U);
+    BOOST_TEST(lab.setting("owner") == "missing");
+    BOOST_TEST(lab.setting("seat") == "bob");
 }
 
 BOOST_AUTO_TEST_CASE(default_types_are_restored_whatever_their_elements) {

@@ -6,9 +6,9 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "../../net/temporary_folder.hpp"
+#include "raft/kv/kv_machine.hpp"
 #include "shard/persistence/snapshot.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,35 +1,16 @@
 // Tests of raft::kv on three simulated nodes.
 #include <phoenix/replication/raft/kv.hpp>
 
-#include "service_lab.hpp"
+#include "kv_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
+
+#include <deque>
+#include <stdexcept>
 
 namespace phoenix::replication::raft::testing {
 
 BOOST_AUTO_TEST_SUITE(raft_kv)
-
-namespace {
-
-struct kv_lab : service_lab {
-    kv_lab() : service_lab({.snapshot_after = 20, .has_kv = true}) {}
-
-    [[nodiscard]] kv map(node_id id) { return {group(id), process(id).map}; }
-
-    log_index put(std::string_view key, std::string_view value, kv::time_to_live ttl = {}) {
-        const auto stored = await(1, map(1).put(key, value, ttl));
-        BOOST_REQUIRE_MESSAGE(stored, stored.reason);
-        return stored.value;
-    }
-
-    [[nodiscard]] std::optional<kv::item> get(node_id id, const std::string& key) {
-        const auto read = await(id, map(id).get(key));
-        BOOST_REQUIRE_MESSAGE(read, read.reason);
-        return read.value;
-    }
-};
-
-} // namespace
 
 BOOST_FIXTURE_TEST_CASE(every_node_reads_the_last_write, kv_lab) {
     BOOST_TEST(!get(2, "drink"));
@@ -37,7 +18,7 @@ BOOST_FIXTURE_TEST_CASE(every_node_reads_the_last_write, kv_lab) {
     const log_index revision = put("drink", "tea");
     BOOST_TEST(get(3, "drink").value().value == "tea");
     BOOST_TEST((get(2, "drink").value().revision == revision));
-    BOOST_TEST((await(2, map(2).erase("drink")).value == revision));
+    BOOST_TEST((await(2, map(2).erase("drink")).value.found == revision));
     BOOST_TEST(!get(3, "drink"));
 }
 
@@ -46,13 +27,13 @@ BOOST_FIXTURE_TEST_CASE(conditional_writes_need_the_present_revision, kv_lab) {
     const auto bob = await(3, map(3).compare_and_set("lock", kv::absent, "bob"));
     BOOST_TEST((bob.outcome == replication::outcome::rejected));
     BOOST_TEST((bob.error == errc::conflict));
-    BOOST_TEST((bob.value == ann.value));
+    BOOST_TEST((bob.value.found == ann.value.revision));
     BOOST_TEST(get(1, "lock").value().value == "ann");
 
-    const auto again = await(3, map(3).compare_and_set("lock", bob.value, "bob"));
-    BOOST_TEST((again.value > ann.value));
-    BOOST_TEST(!await(2, map(2).erase("lock", ann.value)));
-    BOOST_CHECK(await(3, map(3).erase("lock", again.value)));
+    const auto again = await(3, map(3).compare_and_set("lock", bob.value.found, "bob"));
+    BOOST_TEST((again.value.revision > ann.value.revision));
+    BOOST_TEST(!await(2, map(2).erase("lock", ann.value.revision)));
+    BOOST_CHECK(await(3, map(3).erase("lock", again.value.revision)));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_key_expires_unless_a_write_replaces_its_ttl, kv_lab) {
@@ -74,10 +55,10 @@ BOOST_FIXTURE_TEST_CASE(a_prefix_is_listed_in_pages, kv_lab) {
     for (const char* const key : {"a", "b/3", "b/1", "b/2", "c"}) {
         put(key, "x");
     }
-    const auto first = await(2, map(2).list("b/", 2)).value;
+    const auto first = await(2, map(2).list("b/", 2)).value.items;
     BOOST_REQUIRE(first.size() == 2);
     BOOST_TEST(first[0].key == "b/1");
-    const auto rest = await(3, map(3).list("b/", 2, first[1].key)).value;
+    const auto rest = await(3, map(3).list("b/", 2, first[1].key)).value.items;
     BOOST_REQUIRE(rest.size() == 1);
     BOOST_TEST(rest[0].key == "b/3");
 }
@@ -104,6 +85,263 @@ BOOST_FIXTURE_TEST_CASE(requests_fail_without_a_majority, kv_lab) {
     kill(3);
     BOOST_TEST((await(1, map(1).put("drink", "coffee")).outcome == replication::outcome::unknown));
     BOOST_TEST((await(1, map(1).get("drink")).error == errc::unavailable));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_transaction_writes_all_of_its_keys_or_none, kv_lab) {
+    const log_index ann = put("ann", "10");
+    const log_index bob = put("bob", "0");
+    kv::transaction transfer;
+    transfer.expect("ann", ann).put("ann", "7").erase("bob").put("carol", "3").get("bob").get("carol");
+    const auto refused = await(2, map(2).commit(kv::transaction(transfer).expect("bob", ann)));
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::conflict));
+    BOOST_TEST((refused.value.key == "bob" && refused.value.found == bob));
+    BOOST_TEST(refused.value.items.size() == 2U);
+    BOOST_TEST(get(3, "ann").value().value == "10");
+
+    const kv::receipt done = await(2, map(2).commit(transfer)).value_or_throw();
+    BOOST_TEST(done.items.at(0).value == "0");
+    BOOST_TEST(done.items.at(1).revision == kv::absent);
+    BOOST_TEST(get(3, "ann").value().revision == done.revision);
+    BOOST_TEST(get(3, "carol").value().revision == done.revision);
+    BOOST_TEST(!get(3, "bob"));
+}
+
+BOOST_FIXTURE_TEST_CASE(bad_requests_change_nothing, kv_lab) {
+    BOOST_TEST((await(1, map(1).commit({})).error == errc::invalid_request));
+    BOOST_TEST((await(1, map(1).grant(0s)).error == errc::invalid_request));
+    BOOST_TEST(
+        (failure_of(1, discard(map(1).get("a", consistency_level::all))).code() == errc::invalid_options));
+    put("large", std::string(command_bytes_max * 2 / 3, 'x'));
+    const auto read = await(1, map(1).commit(kv::transaction().put("a", "1").get("large").get("large")));
+    BOOST_TEST((read.outcome == outcome::rejected && read.error == errc::limit_exceeded));
+    BOOST_TEST(!get(1, "a"));
+}
+
+BOOST_FIXTURE_TEST_CASE(the_keys_of_a_lease_end_together, kv_lab) {
+    const lease_id lease = grant(2s);
+    await(2, map(2).commit(kv::transaction().put("a", "1", lease).put("b", "1", lease))).throw_if_failed();
+    kv::watcher changes = map(3).watch_prefix("", await(3, map(3).list("", 10)).value.watch_from);
+    world.run_for(1500ms);
+    BOOST_CHECK(await(3, map(3).renew(lease)));
+    world.run_for(1900ms);
+    BOOST_CHECK(get(1, "a"));
+    const std::vector<kv::event> ended = await(3, changes.next());
+    BOOST_TEST(describe(ended) == "expired a, expired b");
+    BOOST_TEST(ended.front().revision == ended.back().revision);
+    BOOST_TEST(await(1, map(1).watch("b", ended.back().revision).next()).at(0).revision ==
+               ended.back().revision);
+
+    BOOST_TEST((await(3, map(3).renew(lease)).error == errc::conflict));
+    BOOST_TEST((await(3, map(3).put("a", "2", lease)).error == errc::conflict));
+    BOOST_TEST(
+        (await(3, map(3).commit(kv::transaction().expect(lease).put("a", "2"))).error == errc::conflict));
+    BOOST_TEST(!get(1, "a"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_key_belongs_to_the_lease_of_its_last_write_even_after_a_snapshot, kv_lab) {
+    kill(3);
+    world.run_for(1s);
+    const lease_id first = grant(1h);
+    const lease_id second = grant(1h);
+    kv::transaction steps;
+    steps.put("kept", "1", first).put("moved", "1", first).put("freed", "1", first).put("anew", "1", first);
+    steps.put("moved", "2", second).put("freed", "2").erase("anew").put("anew", "2");
+    await(1, map(1).commit(steps)).throw_if_failed();
+    write_many(60);
+    restart(3);
+    world.run_for(5s);
+    BOOST_TEST(status(3).counters.snapshots_installed > 0U);
+    await(1, map(1).revoke(first)).throw_if_failed();
+    for (const node_id id : {1, 3}) {
+        BOOST_TEST((!get(id, "kept") && get(id, "moved") && get(id, "freed") && get(id, "anew")));
+    }
+    await(1, map(1).revoke(second)).throw_if_failed();
+    BOOST_TEST(!get(3, "moved"));
+}
+
+BOOST_FIXTURE_TEST_CASE(resolve_returns_the_result_of_the_write, kv_lab) {
+    const log_index before = put("drink", "tea");
+    const auto settle = [&](net::task<result<kv::receipt>> write) {
+        const result<kv::receipt> open = await(1, std::move(write));
+        BOOST_REQUIRE((open.outcome == outcome::unknown));
+        return await(2, map(2).resolve(open.value.id));
+    };
+    const auto refused = settle(map(1).compare_and_set("drink", kv::absent, "milk", std::nullopt, 50us));
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::conflict));
+    BOOST_TEST((refused.value.key == "drink" && refused.value.found == before));
+    const lease_id lease = settle(map(1).grant(1h, 50us)).value_or_throw().lease;
+    const auto written = settle(map(1).put("drink", "milk", lease, 50us));
+    BOOST_TEST(get(3, "drink").value().revision == written.value_or_throw().revision);
+
+    partition({1});
+    const auto lost = await(1, map(1).erase("drink"));
+    BOOST_TEST((lost.outcome == outcome::unknown));
+    world.run_for(2s);
+    BOOST_TEST((await(2, map(2).resolve(lost.value.id)).outcome == outcome::rejected));
+    heal();
+    world.run_for(5s);
+    BOOST_CHECK(get(1, "drink"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_that_restarts_alone_reads_its_disk, kv_lab) {
+    write_many(25);
+    put("route", "north");
+    world.run_for(1s);
+    black_out();
+    restart(2);
+    const kv_mirror& seen = mirror(2, "route");
+    const auto read = await(2, map(2).get("route", consistency_level::local));
+    BOOST_TEST(read.value_or_throw().found.value().value == "north");
+    BOOST_TEST(await(2, map(2).list("", 100, std::nullopt, consistency_level::local)).value.items.size() ==
+               26U);
+    BOOST_TEST((await(2, map(2).get("route")).error == errc::unavailable));
+    BOOST_TEST(seen.calls == (texts{"added route=north", "loaded"}));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_without_the_data_does_not_take_it_for_empty, kv_lab) {
+    put("route", "north");
+    partition({2});
+    restart(2, disk_image());
+    const kv_mirror& seen = mirror(2, "route");
+    BOOST_TEST((await(2, map(2).get("route", consistency_level::local)).error == errc::unavailable));
+    BOOST_TEST(seen.calls.empty());
+    heal();
+    world.run_for(10s);
+    await(1, group(1).add_member(2));
+    world.run_for(1s);
+    BOOST_TEST(seen.calls == (texts{"added route=north", "loaded"}));
+}
+
+// --- Events.
+
+BOOST_FIXTURE_TEST_CASE(a_watcher_continues_a_read_on_another_node, kv_lab) {
+    put("b/1", "old");
+    const log_index from = await(2, map(2).get("b/1")).value.watch_from;
+    put("b/1", "new");
+    put("a", "other");
+    put("b/2", "brief", 1s);
+    await(1, map(1).erase("b/1")).throw_if_failed();
+    world.run_for(100ms);
+    kv::watcher changes = map(3).watch_prefix("b/", from);
+    BOOST_TEST(describe(await(3, changes.next())) == "changed b/1=new, added b/2=brief, removed b/1");
+    BOOST_TEST(describe(await(2, map(2).watch_prefix("b/", changes.position()).next())) == "expired b/2");
+    put("b", "exact");
+    BOOST_TEST(describe(await(1, map(1).watch("b", from).next())) == "added b=exact");
+}
+
+BOOST_FIXTURE_TEST_CASE(trap_watch_skips_changes, kv_lab) {
+    const log_index first = put("busy", "1");
+    kv::watcher behind = map(1).watch("busy", first);
+    kv::watcher quiet = map(1).watch("quiet", first);
+    // Each revision spans several chunks of the history, so that its oldest revision is incomplete.
+    std::vector<log_index> revisions;
+    for (int round = 0; round < 12; ++round) {
+        kv::transaction steps;
+        for (int number = 0; number < 10; ++number) {
+            steps.put("wide/" + std::to_string(number), std::string(3000, 'x'));
+        }
+        revisions.push_back(await(1, map(1).commit(steps)).value_or_throw().revision);
+    }
+    BOOST_TEST((failure_of(1, discard(behind.next())).code() == errc::compacted));
+    std::size_t kept = 0;
+    for (const log_index from : revisions) {
+        try {
+            const std::vector<kv::event> found = await(1, map(1).watch_prefix("wide/", from).next());
+            BOOST_TEST((found.front().revision == from && found.size() % 10 == 0));
+            ++kept;
+        } catch (const std::system_error& e) {
+            BOOST_TEST((e.code() == errc::compacted && kept == 0));
+        }
+    }
+    BOOST_TEST((kept > 0 && kept < revisions.size()));
+    BOOST_TEST(quiet.position() > revisions.back());
+    put("quiet", "1");
+    BOOST_TEST(describe(await(1, quiet.next())) == "added quiet=1");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_snapshot_ends_a_watcher_and_is_one_call_for_a_subscriber, kv_lab) {
+    for (const char* const key : {"r/gone", "r/new value", "r/same"}) {
+        put(key, "1");
+    }
+    const kv_mirror& seen = mirror(3, "r/");
+    kv::watcher changes = map(3).watch_prefix("r/", await(3, map(3).get("r/")).value.watch_from);
+    world.run_for(100ms);
+    kill_links(3);
+    put("r/new value", "2");
+    put("r/added", "1");
+    await(1, map(1).erase("r/gone")).throw_if_failed();
+    write_many(60);
+    heal();
+    BOOST_TEST((failure_of(3, discard(changes.next())).code() == errc::compacted));
+    world.run_for(1s);
+    put("r/same", "2");
+    world.run_for(100ms);
+    const texts expected{"added r/gone=1, added r/new value=1, added r/same=1", "loaded",
+                         "changed r/new value=2, added r/added=1, removed r/gone", "changed r/same=2"};
+    BOOST_TEST(seen.calls == expected, boost::test_tools::per_element());
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_loads_in_steps_while_keys_change, lone_kv_lab) {
+    constexpr int count = 6000;
+    kv::transaction fill;
+    for (int number = 0; number < count; ++number) {
+        fill.put("r/" + std::to_string(number), "1");
+    }
+    await(1, map(1).commit(fill)).throw_if_failed();
+    kv_mirror& seen = mirror(1, "r/");
+    // Changes keys on both sides of the scan. A node without a disk or a peer commits that within a few turns.
+    seen.on_first_call = [&] {
+        spawn(at(1),
+              map(1).commit(kv::transaction().erase("r/0").put("r/1", "2").erase("r/999").put("r/x", "1")));
+    };
+    world.run_for(1s);
+    BOOST_TEST(seen.largest_call < 1200U);
+    BOOST_TEST(seen.calls.back() == "loaded");
+    BOOST_TEST(seen.copy.size() == count - 1U);
+    BOOST_TEST((!seen.copy.contains("r/0") && !seen.copy.contains("r/999") && seen.copy.at("r/1") == "2"));
+
+    // A revision that exceeds the whole history still arrives in one call.
+    kv::transaction change;
+    for (int number = 2; number < 902; ++number) {
+        change.put("r/" + std::to_string(number), std::string(400, 'x'));
+    }
+    const std::size_t calls = seen.calls.size();
+    await(1, map(1).commit(change)).throw_if_failed();
+    world.run_for(1s);
+    BOOST_TEST(seen.calls.size() == calls + 1);
+    BOOST_TEST(seen.copy.at("r/901").size() == 400U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_wakes_only_the_cursors_that_match_it, kv_lab) {
+    int woken = 0;
+    std::deque<kv_cursor> cursors;
+    for (int number = 0; number < 10'000; ++number) {
+        cursors.emplace_back(process(1).map->feed(), "key/" + std::to_string(number) + "/", number % 2 == 0,
+                             log_index(1), [&] { ++woken; });
+    }
+    put("other", "1");
+    put("key/7/x", "1");
+    BOOST_TEST(woken == 0);
+    put("key/7/", "1");
+    put("key/8/x", "1");
+    BOOST_TEST(woken == 2);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_callback_may_throw_or_end_its_subscription, kv_lab) {
+    put("drink", "tea");
+    int calls = 0;
+    subscription own = map(1).on_change("drink", [&](std::span<const kv::event> /*events*/) {
+        if (++calls == 1) {
+            throw std::runtime_error("a bug");
+        }
+        own.end();
+    });
+    for (const char* const drink : {"milk", "water"}) {
+        world.run_for(100ms);
+        put("drink", drink);
+    }
+    world.run_for(100ms);
+    BOOST_TEST(calls == 2);
 }
 
 BOOST_AUTO_TEST_CASE(other_formats_are_refused) {

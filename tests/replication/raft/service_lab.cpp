@@ -147,6 +147,7 @@ lab_process::lab_process(node& running, bool has_kv, std::size_t lists) : self(r
     if (has_kv) {
         groups.push_back(self.open_group("map", map));
         groups.back().follow_members(0);
+        map_handle.emplace(groups.back(), map);
     }
     while (states.size() < lists) {
         open_group();

@@ -13,6 +13,7 @@
 #include "../../support/test_cluster.hpp"
 #include "frame_forger.hpp"
 #include "raft/consensus/consensus.hpp"
+#include "raft/kv/kv_machine.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -108,7 +109,9 @@ struct lab_process {
 
     node& self;
     std::vector<std::shared_ptr<text_list>> states;
-    std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
+    /// Its history is short.
+    std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>(256UL * 1024);
+    std::optional<kv> map_handle;
     std::vector<raft::group> groups;
     std::shared_ptr<frame_forger> forger = std::make_shared<frame_forger>();
 };

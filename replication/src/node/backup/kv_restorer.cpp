@@ -2,9 +2,9 @@
 
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "node/backup/backup_catalog.hpp"
+#include "raft/kv/kv_machine.hpp"
 
 #include <charconv>
 #include <optional>
@@ -22,10 +22,14 @@ namespace {
     return parsed.ec == std::errc() && parsed.ptr == end ? std::optional(number) : std::nullopt;
 }
 
+[[nodiscard]] bool is_temporary_kv_key(const raft::kv_machine::record& key) noexcept {
+    return key.deadline || key.value.lease != raft::lease_id();
+}
+
 /// False if the key is a lock, or if the saved value would lower its number.
 [[nodiscard]] bool may_replace_kv_key(const raft::kv_machine::record& present, std::string_view saved) {
-    const std::optional<std::int64_t> number = kv_integer(present.value);
-    return !present.deadline && (!number || kv_integer(saved) > number);
+    const std::optional<std::int64_t> number = kv_integer(present.value.text);
+    return !is_temporary_kv_key(present) && (!number || kv_integer(saved) > number);
 }
 
 [[nodiscard]] net::task<> restore_kv_key(raft::kv target, const raft::kv_machine& machine,
@@ -42,7 +46,7 @@ namespace {
             co_return;
         }
         const raft::log_index expected = machine.revision(key);
-        const result<raft::log_index> written =
+        const result<raft::kv::receipt> written =
             co_await target.compare_and_set(key, expected, value, forever, backup_timeout);
         if (written.error != errc::conflict) {
             written.throw_if_failed();
@@ -65,16 +69,17 @@ namespace {
     if (!options.prefix.empty() && !has_next()) {
         co_return; // the other keys need no majority of the group
     }
-    const std::vector<std::byte> raise = raft::kv_machine::raise_command(saved.revision_at(last));
+    const std::vector<std::byte> raise =
+        raft::encode_kv_command({{raft::kv_action::raise, saved.revision_at(last).value}});
     const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
     raised.throw_if_failed();
     while (has_next()) {
         std::vector<net::task<>> writes;
         for (std::size_t visits = 0; visits < concurrent_keys && has_next(); ++visits, ++next) {
-            if (next->second.deadline) {
+            if (is_temporary_kv_key(next->second)) {
                 ++counts.expired;
             } else {
-                writes.push_back(restore_kv_key(target, machine, next->first, next->second.value,
+                writes.push_back(restore_kv_key(target, machine, next->first, next->second.value.text,
                                                 options.overwrite, counts));
             }
         }

@@ -139,6 +139,9 @@ public:
     /// Handles timeouts, and replaces `out` with the work that is due.
     void tick(net::monotonic_time now, output& out);
 
+    /// Commits the entries up to saved_state::committed, which would otherwise wait for a leader.
+    void commit_recorded() { log_.commit(log_.ever_committed()); }
+
     /// Returns entries to apply ahead of the next tick(), whose output::applicable then continues after them.
     [[nodiscard]] index_range take_applicable() noexcept;
 

@@ -145,13 +145,13 @@ std::optional<operation_effect> applied_state::apply(log_index index, const entr
             fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node",
                         index.value, static_cast<unsigned>(next.kind)));
     }
-    index_ = index;
+    machine_.entry_index_ = index_ = index;
     const std::chrono::microseconds time_before = std::exchange(time_, next.time);
     try {
         return execute(next);
     } catch (...) {
         // The entry does not count as applied. The exception may be a local one, while other members apply the entry.
-        index_ = index.previous();
+        machine_.entry_index_ = index_ = index.previous();
         time_ = time_before;
         throw;
     }
@@ -431,6 +431,7 @@ void applied_state::read(crdt::byte_reader& in) {
         }
         keep(which, std::move(made));
     }
+    machine_.entry_index_ = index_;
     machine_.restore(in);
 }
 

@@ -131,7 +131,7 @@ public:
 
     /// Moves past an entry that cannot be applied.
     void skip(log_index index, const entry& next) noexcept {
-        index_ = index;
+        machine_.entry_index_ = index_ = index;
         time_ = next.time;
     }
 

@@ -47,7 +47,9 @@ namespace {
 
 [[nodiscard]] net::task<> until_complete(hosted_group* of, net::nanoseconds timeout) {
     const hosted_group::obstacle restoring = [of] {
-        return of->is_restoring() ? "this node is restoring a snapshot" : "";
+        return of->is_readable()    ? std::string()
+               : of->is_restoring() ? "this node is restoring a snapshot"
+                                    : "this node does not have the data yet: " + of->diagnose();
     };
     co_await of->wait_while(restoring, "reading", timeout);
 }
@@ -76,7 +78,7 @@ net::task<> group::allow_stale_read(net::nanoseconds timeout) {
 }
 
 bool group::is_readable() const noexcept {
-    return hosted_->is_running() && !hosted_->is_restoring();
+    return hosted_->is_readable();
 }
 
 log_index group::applied() const noexcept {

@@ -87,6 +87,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
     if (self->log_ && self->log_->has_failed()) {
         throw_error(errc::not_durable, "taking part in Raft groups: " + self->disk_failure());
     }
+    co_await self->release_locks();
     co_await self->hand_over();
     for (auto& [id, each] : self->slots_) {
         if (self->is_running_) {
@@ -156,6 +157,26 @@ void group_runner::log_progressed() {
         stop_requested_.set();
     }
     context_.request_tick();
+}
+
+net::task<> group_runner::release_locks() {
+    const auto is_discarded = [](const auto& each) {
+        return each.second->is_discarded;
+    };
+    if (!doubt_.empty() || std::ranges::any_of(groups_, is_discarded)) {
+        co_return; // the groups start again, and their locks last
+    }
+    net::monotonic_time deadline = context_.loop.now();
+    for (const auto& [id, each] : groups_) {
+        each->announce_stop();
+        deadline = std::max(deadline, net::later(context_.loop.now(), 2 * each->election_timeout()));
+    }
+    const auto has_locks = [](const auto& each) {
+        return each.second->observer != nullptr && each.second->observer->delays_stop();
+    };
+    while (is_running_ && std::ranges::any_of(groups_, has_locks) && context_.loop.now() < deadline) {
+        co_await net::sleep_for(std::chrono::milliseconds(1));
+    }
 }
 
 net::task<> group_runner::hand_over() {

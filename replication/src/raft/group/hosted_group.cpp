@@ -48,6 +48,12 @@ void hosted_group::start(group_host& host, saved_state before) {
     core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
                   started_at_);
     logged_until_ = core_->log().last();
+    readable_from_ = log_index();
+    if (replays_at_start) {
+        core_->commit_recorded();
+        const log_index recorded = core_->log().committed();
+        readable_from_ = recorded != log_index() ? std::optional(recorded) : std::nullopt;
+    }
     set_restoring(core_->log().snapshot().index != log_index());
 }
 
@@ -60,7 +66,19 @@ void hosted_group::stop(const std::string& why) {
 
 void hosted_group::close(const std::string& why) {
     failure_ = why;
+    is_stopping_ = true;
     stop(why);
+}
+
+void hosted_group::announce_stop() {
+    is_stopping_ = true;
+    poll_observer();
+}
+
+void hosted_group::poll_observer() {
+    if (observer != nullptr) {
+        observer->poll();
+    }
 }
 
 void hosted_group::wake() {
@@ -102,6 +120,10 @@ void hosted_group::step(const message& received) {
     }
     if (core_->log().members().has(received.from)) {
         heard_at_[received.from] = context_.loop.now();
+    }
+    if (!readable_from_ && request != nullptr && received.from == core_->leader() &&
+        request->committed != log_index()) [[unlikely]] {
+        readable_from_ = request->committed;
     }
     if (core_->contradicted()) {
         report_contradiction();
@@ -215,6 +237,10 @@ output& hosted_group::tick() {
     apply();
     reads_.applied(applied());
     give_up_without_quorum();
+    if (!readable_from_ && core_->leading() != nullptr) [[unlikely]] {
+        readable_from_ = core_->log().last();
+    }
+    poll_observer();
     return out_;
 }
 
@@ -679,7 +705,7 @@ net::task<> hosted_group::until_applied(log_index index) {
         if (!failure_.empty()) {
             throw_unavailable(fmt::format("waiting for entry {} of", index.value), failure_);
         }
-        if (is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self())) {
+        if (was_removed()) {
             throw_unavailable(fmt::format("waiting for entry {} of", index.value), diagnose());
         }
         changed_.reset();
@@ -793,6 +819,7 @@ void hosted_group::end_requests(const std::string& why) {
     proposals_.give_up(net::no_deadline, why);
     reads_.give_up(net::no_deadline, why);
     changed_.set();
+    poll_observer();
 }
 
 void hosted_group::throw_unavailable(const std::string& action, const std::string& why) const {

@@ -15,6 +15,7 @@
 #include "raft/group/applied_state.hpp"
 #include "raft/group/draft_queue.hpp"
 #include "raft/group/group_history.hpp"
+#include "raft/group/group_observer.hpp"
 #include "raft/group/leader_feed.hpp"
 #include "raft/group/member_watch.hpp"
 #include "raft/group/proposal_queue.hpp"
@@ -75,7 +76,15 @@ public:
 
     [[nodiscard]] leader_feed& leaders() noexcept { return leaders_; }
 
+    /// May be null. Otherwise, it must live as long as the group is used.
+    group_observer* observer = nullptr;
+
     // --- Starting and stopping.
+
+    /// If true, start() applies the entries that an earlier process has recorded as committed, without waiting for a
+    /// leader. Stale reads wait for these entries. Without any, they wait for those that the first leader has committed,
+    /// since a state that this node has yet to receive is not empty.
+    bool replays_at_start = false;
 
     /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
     /// restore it next.
@@ -100,6 +109,12 @@ public:
 
     /// Makes the service restart all groups, and this one without its data. Precondition: there is a directory.
     void discard(const std::string& why);
+
+    /// Tells the observer that the node is about to stop.
+    void announce_stop();
+
+    /// True from announce_stop() or close() on.
+    [[nodiscard]] bool is_stopping() const noexcept { return is_stopping_; }
 
     /// Ends this process's session, and hands over if this member is the leader.
     void prepare_stop();
@@ -163,6 +178,16 @@ public:
     void set_restoring(bool is_restoring);
 
     [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
+
+    /// See group::is_readable().
+    [[nodiscard]] bool is_readable() const noexcept {
+        return is_running() && !is_restoring_ && readable_from_ && state_.index() >= *readable_from_;
+    }
+
+    /// True if this node was a member, and gets no further entries.
+    [[nodiscard]] bool was_removed() const noexcept {
+        return is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self());
+    }
 
     /// Lets the group switch to the latest snapshot version. Returns true once this member needs no earlier one.
     [[nodiscard]] bool finalize_upgrade();
@@ -246,6 +271,7 @@ public:
 
 private:
     void notice_leader();
+    void poll_observer();
     void take_answers();
     /// The number of commands and other entries that this member must apply before a new one.
     [[nodiscard]] std::uint64_t backlog() const noexcept;
@@ -291,6 +317,7 @@ private:
 
     group_host* host_ = nullptr;
     net::monotonic_time started_at_;
+    bool is_stopping_ = false;
     std::optional<consensus> core_;
     output out_;
     /// The term of the last leader that this member has known.
@@ -307,6 +334,8 @@ private:
 
     applied_state state_;
     bool is_restoring_ = false;
+    /// The entry that stale reads wait for; nullopt while it is unknown. See `replays_at_start`.
+    std::optional<log_index> readable_from_;
     std::string failure_;
     bool has_failed_entry_ = false;
     /// The term of the last contradiction that was logged.

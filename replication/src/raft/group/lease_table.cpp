@@ -7,10 +7,11 @@ namespace phoenix::replication::raft {
 
 using std::chrono::microseconds;
 
-lease_id lease_table::grant(const command& at, microseconds length) {
+lease_id lease_table::grant(const command& at, microseconds length, lease_id least) {
     // Limit the length to half of the type's range (146,000 years), so that the end time cannot overflow.
     length = std::clamp(length, microseconds(0), microseconds::max() / 2);
-    const lease_id made{++last_id_};
+    last_id_ = std::max(last_id_ + 1, static_cast<std::uint64_t>(least));
+    const lease_id made{last_id_};
     leases_.emplace(made, lease{length, at.time + length});
     ends_.reschedule(made, std::nullopt, at.time + length);
     return made;
@@ -67,7 +68,7 @@ std::vector<std::string> lease_table::revoke(lease_id which) {
 
 std::vector<std::string> lease_table::expire(microseconds now) {
     std::vector<std::string> freed;
-    while (const std::optional<lease_id> ended = ends_.pop(now)) {
+    while (const std::optional<lease_id> ended = pop_expired(now)) {
         std::ranges::move(revoke(*ended), std::back_inserter(freed));
     }
     return freed;
@@ -78,14 +79,17 @@ std::optional<lease_table::holding> lease_table::holder(std::string_view key) co
     return found != holders_.end() ? std::optional(found->second) : std::nullopt;
 }
 
-void lease_table::snapshot(crdt::byte_writer& out) const {
+void lease_table::snapshot(crdt::byte_writer& out, bool has_keys) const {
     out.write_varint(last_id_);
     out.write_varint(leases_.size());
     for (const auto& [id, each] : leases_) {
         out.write_varint(static_cast<std::uint64_t>(id));
         out.write_varint(static_cast<std::uint64_t>(each.length.count()));
         out.write_varint(static_cast<std::uint64_t>(each.end.count()));
-        out.write_varint(each.keys.size());
+        out.write_varint(has_keys ? each.keys.size() : 0);
+        if (!has_keys) {
+            continue;
+        }
         for (const std::string& key : each.keys) {
             out.write_string(key);
             out.write_varint(holders_.at(key).fencing_number.value);

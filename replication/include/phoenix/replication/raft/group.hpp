@@ -498,6 +498,8 @@ public:
     [[nodiscard]] const consensus* core() const noexcept;
 
 private:
+    friend class kv;
+
     hosted_group* hosted_;
 };
 

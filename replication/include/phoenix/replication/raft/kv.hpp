@@ -1,18 +1,18 @@
-// A linearizable map of strings in a Raft group, with revisions, compare-and-set and expiry.
+// A linearizable map of strings in a Raft group, with transactions, leases, events and locks.
 //
 //   raft::kv settings = node.open_kv("settings");
 //   const auto written = co_await settings.put("color", "red");
 //   written.throw_if_failed();
 //   const auto read = co_await settings.get("color");
-//   if (read && read.value) { ... read.value->value, read.value->revision ... }
-//   const auto locked = co_await settings.compare_and_set("lock", raft::kv::absent, "alice", 3s);
-//   if (locked) { ... }
+//   if (read && read.value.found) { ... read.value.found->value, read.value.found->revision ... }
+//   const subscription colors = settings.on_change("color", [](std::span<const raft::kv::event> events) { ... });
+//   const result<> done = co_await settings.with_lock("painter", "alice", 3s, paint);
 //
-// The revision of a key is the log index of its last write, plus an offset if a backup from a longer log was restored.
-// Revisions only grow, even across deletions, so they can serve as fencing numbers.
+// Each change has a revision: the index of its log entry, plus an offset if a backup from a longer log was restored.
+// Revisions are equal on all members, and only grow, even across deletions. A key has the revision of its last write.
 //
-// A time to live (TTL) runs on the group's time, which stops while there is no leader: a key
-// may expire late, but never early. A key and its value must fit into one command (`command_bytes_max`).
+// A time to live (TTL) and a lease run on the group's time, which stops while there is no leader: they may end late,
+// but never early. A transaction, with its keys and values, must fit into one command (`command_bytes_max`).
 //
 // All functions work on every member. A write that fails is `rejected` or `unknown`, as for group::propose(). A read
 // that fails is `rejected` with errc::unavailable, and has an empty value.
@@ -20,18 +20,25 @@
 // A kv is a handle that can be copied; its tasks may outlive it. Otherwise, the rules of raft::group apply.
 #pragma once
 
+#include <phoenix/crdt/byte_stream.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace phoenix::replication::raft {
 
+class kv_lock;
 class kv_machine;
 
 class kv {
@@ -48,43 +55,226 @@ public:
     /// The revision of a key that does not exist.
     static constexpr log_index absent{};
 
-    /// `machine` must be the state machine of `group`.
-    kv(raft::group group, std::shared_ptr<const kv_machine> machine) noexcept
-        : group_(std::move(group)), machine_(std::move(machine)) {}
+    /// Used by node::open_kv(). `machine` must be the state machine of `group`, which does not run yet.
+    kv(raft::group group, std::shared_ptr<kv_machine> machine);
 
-    /// Reads a key. The result holds nullopt if the key is missing.
-    [[nodiscard]] net::task<result<std::optional<item>>>
-    get(std::string key, net::nanoseconds timeout = default_timeout) const;
+    // --- Reading. At the level `majority`, a read is linearizable. At `local`, it needs no other node, even after a
+    // restart from the disk, and may be arbitrarily stale; it waits only until this node has had the data once. Other
+    // levels throw errc::invalid_options.
+
+    struct lookup {
+        /// Nullopt if the key is missing.
+        std::optional<item> found;
+        /// The first revision that the read does not include.
+        log_index watch_from;
+    };
+
+    struct page {
+        std::vector<item> items;
+        /// The first revision that the read does not include.
+        log_index watch_from;
+    };
+
+    [[nodiscard]] net::task<result<lookup>> get(std::string key,
+                                                consistency_level wanted = consistency_level::majority,
+                                                net::nanoseconds timeout = default_timeout) const;
 
     /// Reads up to `limit` keys that begin with `prefix`, in ascending order. For the next page, pass the last key as
     /// `after`. Each page is a read of its own.
-    [[nodiscard]] net::task<result<std::vector<item>>> list(std::string prefix, std::size_t limit,
-                                                            std::optional<std::string> after = std::nullopt,
-                                                            net::nanoseconds timeout = default_timeout) const;
+    [[nodiscard]] net::task<result<page>> list(std::string prefix, std::size_t limit,
+                                               std::optional<std::string> after = std::nullopt,
+                                               consistency_level wanted = consistency_level::majority,
+                                               net::nanoseconds timeout = default_timeout) const;
 
-    /// Replaces the value and the TTL of a key, and returns its new revision.
-    [[nodiscard]] net::task<result<log_index>> put(std::string_view key, std::string_view value,
-                                                   time_to_live ttl = std::nullopt,
+    // --- Writing.
+
+    class held_lock;
+
+    /// Conditions, reads and writes that take effect together, at one revision. All conditions and reads see the state
+    /// before the transaction. If all conditions hold, the writes follow in their order.
+    class transaction {
+    public:
+        /// Requires that a key has this revision, which may be `absent`.
+        transaction& expect(std::string_view key, log_index revision);
+        /// Requires that a lease has not ended.
+        transaction& expect(lease_id lease);
+        /// Requires that a lock of this kv is still held.
+        transaction& expect(const held_lock& lock);
+
+        /// Adds a key to receipt::items. If these exceed `command_bytes_max`, the error is errc::limit_exceeded.
+        transaction& get(std::string_view key);
+
+        /// Replaces the value of a key, and its TTL or lease.
+        transaction& put(std::string_view key, std::string_view value, time_to_live ttl = std::nullopt);
+        /// Like the function above, for a key that ends with a lease. Implies expect(lease).
+        transaction& put(std::string_view key, std::string_view value, lease_id lease);
+        transaction& erase(std::string_view key);
+
+    private:
+        friend class kv;
+
+        crdt::byte_writer steps_;
+    };
+
+    /// The value in the result of a write.
+    struct receipt {
+        /// The revision of the write, and so of the keys that it has put.
+        log_index revision;
+        /// With errc::conflict: the key of the first condition that failed; empty if a lease has ended.
+        std::string key;
+        /// With errc::conflict: the revision of `key`. Otherwise, the former revision of the last key to erase.
+        log_index found;
+        /// One for each transaction::get(), also with errc::conflict. A missing key has the revision `absent`.
+        std::vector<item> items;
+        /// The result of grant().
+        lease_id lease{};
+        /// The argument for resolve(), if the outcome is unknown.
+        operation_id id;
+    };
+
+    /// Applies a transaction. If a condition fails, nothing is written, and the result is `rejected` with
+    /// errc::conflict. An empty transaction is rejected with errc::invalid_request.
+    [[nodiscard]] net::task<result<receipt>> commit(const transaction& steps,
+                                                    net::nanoseconds timeout = default_timeout);
+
+    // The next four functions commit a transaction of one key.
+
+    [[nodiscard]] net::task<result<receipt>> put(std::string_view key, std::string_view value,
+                                                 time_to_live ttl = std::nullopt,
+                                                 net::nanoseconds timeout = default_timeout);
+
+    [[nodiscard]] net::task<result<receipt>> put(std::string_view key, std::string_view value, lease_id lease,
+                                                 net::nanoseconds timeout = default_timeout);
+
+    [[nodiscard]] net::task<result<receipt>> compare_and_set(std::string_view key, log_index expected,
+                                                             std::string_view value,
+                                                             time_to_live ttl = std::nullopt,
+                                                             net::nanoseconds timeout = default_timeout);
+
+    [[nodiscard]] net::task<result<receipt>> erase(std::string_view key,
+                                                   std::optional<log_index> expected = std::nullopt,
                                                    net::nanoseconds timeout = default_timeout);
 
-    /// Like put(), if the key has the revision `expected`. Otherwise, the write is rejected with
-    /// errc::conflict, and the result holds the revision that was found.
-    [[nodiscard]] net::task<result<log_index>> compare_and_set(std::string_view key, log_index expected,
-                                                               std::string_view value,
-                                                               time_to_live ttl = std::nullopt,
-                                                               net::nanoseconds timeout = default_timeout);
-
-    /// Deletes a key, and returns the revision that it had. With `expected`, fails like compare_and_set().
-    [[nodiscard]] net::task<result<log_index>> erase(std::string_view key,
-                                                     std::optional<log_index> expected = std::nullopt,
+    /// Settles a write whose outcome is unknown, on any member. Returns the result that the write would have returned,
+    /// or `rejected` with errc::interrupted if it was not applied. Fails like group::resolve().
+    [[nodiscard]] net::task<result<receipt>> resolve(operation_id which,
                                                      net::nanoseconds timeout = default_timeout);
+
+    // --- Leases. All keys of a lease end with it, at one revision.
+
+    /// Begins a lease that ends after `length`, unless it is renewed. A length below 1 ms is errc::invalid_request.
+    [[nodiscard]] net::task<result<receipt>> grant(std::chrono::milliseconds length,
+                                                   net::nanoseconds timeout = default_timeout);
+
+    /// Renews a lease for its full length, without any event. Rejected with errc::conflict if the lease has ended.
+    [[nodiscard]] net::task<result<receipt>> renew(lease_id lease,
+                                                   net::nanoseconds timeout = default_timeout);
+
+    /// Ends a lease now, unless it has ended already.
+    [[nodiscard]] net::task<result<receipt>> revoke(lease_id lease,
+                                                    net::nanoseconds timeout = default_timeout);
+
+    // --- Events. They come from this node's state, so a node that is cut off reports nothing, not even an expiry.
+
+    struct event {
+        /// The keys of a lease are `expired` if it runs out, and `removed` if it is revoked.
+        change_kind kind = change_kind::changed;
+        std::string key;
+        /// Empty if the key is gone.
+        std::string value;
+        log_index revision;
+    };
+
+    /// The changes of a key or a prefix, in order and exactly once each. Use it only while its node exists.
+    class watcher {
+    public:
+        /// Waits for changes, and returns those of one or more whole revisions. A cancelled wait skips nothing. Only one
+        /// call may wait at a time. Throws errc::unavailable like watch::next(). Throws errc::compacted if this node
+        /// lacks the next change: it keeps about the last 4 MiB of changes, and none from before a snapshot that it has
+        /// restored. In that case, read again, and watch from there.
+        [[nodiscard]] net::task<std::vector<event>> next();
+
+        /// The revision from which a new watcher would continue this one, on any member.
+        [[nodiscard]] log_index position() const noexcept;
+
+    private:
+        friend class kv;
+        struct state;
+
+        explicit watcher(std::shared_ptr<state> shared) noexcept;
+
+        std::shared_ptr<state> state_;
+    };
+
+    /// Returns a watcher of the changes whose revisions are at least `from`.
+    [[nodiscard]] watcher watch(std::string key, log_index from) const;
+    [[nodiscard]] watcher watch_prefix(std::string prefix, log_index from) const;
+
+    /// The events are valid during the call, and never empty.
+    using event_callback = std::function<void(std::span<const event>)>;
+
+    /// Reports the present items, as a local read finds them, in calls of bounded size. Then calls `on_loaded`, if given,
+    /// and goes on with changes, as whole revisions. Where a watcher would throw errc::compacted, one call reports the
+    /// net difference instead, in which all keys that are gone count as `removed`. So from `on_loaded` on, a copy that is
+    /// kept from the events is a state that the kv has had after each call, and never an earlier one.
+    ///
+    /// Callbacks run like those of objects (docs/guides/events.md). The subscription keeps a copy of each key, but not
+    /// of its value. End it on the loop's thread, or after the node.
+    [[nodiscard]] subscription on_change(std::string key, event_callback callback,
+                                         std::function<void()> on_loaded = {}) const;
+    [[nodiscard]] subscription on_change_prefix(std::string prefix, event_callback callback,
+                                                std::function<void()> on_loaded = {}) const;
+
+    // --- Locks and elections. Source: M. Burrows, "The Chubby lock service for loosely-coupled distributed systems",
+    // 2006, sections 2.4 and 2.8.
+
+    /// Valid until the work of with_lock() has ended.
+    class held_lock {
+    public:
+        held_lock(const held_lock&) = delete;
+        held_lock& operator=(const held_lock&) = delete;
+
+        /// The revision of the lock's key. It stays the same for this holder, and is higher for each later one.
+        [[nodiscard]] log_index fencing_number() const noexcept { return fencing_number_; }
+
+        /// Reads the clock, and returns false if the work is due to be cancelled. Code that has blocked or was paused
+        /// learns of the loss in this way before its next co_await.
+        [[nodiscard]] bool is_valid() const noexcept;
+
+    private:
+        friend class kv_lock;
+        friend class transaction;
+
+        held_lock(net::loop& owner, std::string key) noexcept;
+
+        net::loop& loop_;
+        std::string key_;
+        log_index fencing_number_;
+        net::monotonic_time valid_until_;
+    };
+
+    /// Waits for a lock, runs `work`, and releases the lock, also after an exception, a cancellation, or when the node
+    /// stops. Callers get the lock in the order of their requests, and wait through any outage. Meanwhile, `key` has the
+    /// value `holder`, which all members can read and watch. A write to the key makes the holder give up the lock.
+    ///
+    /// The lock has a lease of `length`, from 100 ms to 24 h, which is renewed three times per length. Without renewals,
+    /// `work` is cancelled a tenth of the length before the lease can have ended. That holds while the rates of the
+    /// members' monotonic clocks differ by at most 5 % (tuning.raft_group.clock_drift_percent).
+    ///
+    /// The outcome is `ok` if `work` has returned while the lock was valid, `unconfirmed` if it has returned later,
+    /// `unknown` if it was cancelled, and `rejected` if it has not begun. The error is errc::interrupted if the lock was
+    /// lost, and errc::unavailable if this node stops or applies no further entries. Throws the exceptions of `work`,
+    /// errc::invalid_options for the length, and errc::limit_exceeded if `key` and `holder` do not fit into a command.
+    [[nodiscard]] net::task<result<>> with_lock(std::string key, std::string holder,
+                                                std::chrono::milliseconds length,
+                                                std::function<net::task<>(const held_lock&)> work);
 
     /// The group, for its status, leader and members.
     [[nodiscard]] raft::group group() const noexcept { return group_; }
 
 private:
     raft::group group_;
-    std::shared_ptr<const kv_machine> machine_;
+    std::shared_ptr<kv_machine> machine_;
 };
 
 } // namespace phoenix::replication::raft

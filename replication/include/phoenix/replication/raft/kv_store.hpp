@@ -240,9 +240,6 @@ private:
 
 // --- Leases.
 
-/// Unique within a table, and never 0.
-enum class lease_id : std::uint64_t {};
-
 /// Leases and locks, as a part of your own state machine.
 ///
 ///   const lease_id mine = leases_.grant(next, 5s);                  // in apply(next)
@@ -266,8 +263,12 @@ public:
         log_index fencing_number;
     };
 
-    /// Begins a lease that ends `length` after this command, unless it is renewed.
-    [[nodiscard]] lease_id grant(const command& at, std::chrono::microseconds length);
+    /// Begins a lease that ends `length` after this command, unless it is renewed. Its id is at least `least`, and
+    /// exceeds all earlier ones.
+    [[nodiscard]] lease_id grant(const command& at, std::chrono::microseconds length, lease_id least = {});
+
+    /// False if the lease has ended.
+    [[nodiscard]] bool contains(lease_id which) const noexcept { return leases_.contains(which); }
 
     /// Renews a lease for its full length. Returns false if the lease has ended.
     bool renew(const command& at, lease_id which);
@@ -285,13 +286,19 @@ public:
     /// Ends the expired leases, and returns the keys that they held. Call this from pass_time().
     std::vector<std::string> expire(std::chrono::microseconds now);
 
+    /// Returns the next expired lease, which the caller must revoke(). Use it in place of expire() to learn the ids.
+    [[nodiscard]] std::optional<lease_id> pop_expired(std::chrono::microseconds now) {
+        return ends_.pop(now);
+    }
+
     /// Returns nullopt if the key is free.
     [[nodiscard]] std::optional<holding> holder(std::string_view key) const;
 
     /// The time at which the next lease ends.
     [[nodiscard]] log_deadline next_deadline() const noexcept { return ends_.next(); }
 
-    void snapshot(crdt::byte_writer& out) const;
+    /// A machine that streams many keys leaves them out here, and acquires them again as it restores its parts.
+    void snapshot(crdt::byte_writer& out, bool has_keys = true) const;
 
     /// Throws crdt::decode_error.
     void restore(crdt::byte_reader& in);
@@ -449,34 +456,6 @@ private:
     /// The keys of exactly those records that have a deadline.
     deadline_queue<std::string> deadlines_;
     std::chrono::microseconds time_{0};
-};
-
-/// The state machine of a kv.
-class kv_machine final : public kv_store<std::string> {
-public:
-    kv_machine() : kv_store("raft::kv, version 1") {}
-
-    [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
-    void validate(std::span<const std::byte> data) const override;
-    void snapshot(crdt::byte_writer& out) const override;
-    void restore(crdt::byte_reader& in) override;
-
-    /// Returns a command after which all new revisions exceed `floor`.
-    [[nodiscard]] static std::vector<std::byte> raise_command(log_index floor);
-
-    /// Returns the revision that a write at this index gets.
-    [[nodiscard]] log_index revision_at(log_index index) const noexcept {
-        return log_index(index.value + revision_offset_);
-    }
-
-private:
-    /// Returns the revision that the key had before.
-    log_index put(std::string_view key, std::string_view value, log_index index, log_deadline deadline);
-
-    /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
-    std::uint64_t revision_offset_ = 0;
-    /// Kept between the calls of apply() only to reuse its memory.
-    crdt::byte_writer reply_;
 };
 
 } // namespace phoenix::replication::raft

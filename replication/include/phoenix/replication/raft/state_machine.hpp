@@ -31,7 +31,7 @@
 
 namespace phoenix::replication::raft {
 
-// --- Terms, log indexes and member ids.
+// --- Terms, log indexes and ids.
 
 /// A term: a period with at most one leader. Terms are numbered from 1; 0 means "before the first election".
 struct term {
@@ -81,6 +81,9 @@ struct member_id {
     node_id node = 0;
     std::uint64_t disk = 0;
 };
+
+/// A lease of a kv or a lease_table. It is unique there, and never 0.
+enum class lease_id : std::uint64_t {};
 
 // --- Snapshots in parts.
 
@@ -167,6 +170,10 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
+    /// The index of the entry that is being applied, or else of the last one in the state. It is the same on all members,
+    /// so pass_time() can use it to number its changes.
+    [[nodiscard]] log_index entry_index() const noexcept { return entry_index_; }
+
     /// Returns the earliest time at which something in the state expires. While there is a deadline, the leader commits
     /// an entry with the current time at least once per second, so that a new leader resumes at nearly the same time.
     [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
@@ -207,6 +214,7 @@ private:
     friend class applied_state;
 
     std::uint32_t snapshot_version_ = 1;
+    log_index entry_index_;
 };
 
 } // namespace phoenix::replication::raft

@@ -1,0 +1,246 @@
+#include <phoenix/replication/raft/kv.hpp>
+
+#include <phoenix/net/event.hpp>
+
+#include "raft/group/hosted_group.hpp"
+#include "raft/kv/kv_command.hpp"
+#include "raft/kv/kv_lock.hpp"
+#include "raft/kv/kv_machine.hpp"
+#include "raft/kv/kv_subscriber.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <system_error>
+#include <type_traits>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// Not a coroutine, since the caller's strings may be gone when the task starts.
+[[nodiscard]] net::task<result<kv::receipt>> write_kv(group to, std::initializer_list<kv_step> steps,
+                                                      net::nanoseconds timeout) {
+    return await_kv_reply(to.propose(encode_kv_command(steps), timeout));
+}
+
+[[nodiscard]] net::task<result<>> prepare_kv_read(group from, consistency_level wanted,
+                                                  net::nanoseconds timeout) {
+    if (wanted.which() == consistency_level::kind::majority) {
+        co_return co_await from.catch_up(timeout);
+    }
+    if (!wanted.is_local()) {
+        throw_error(errc::invalid_options, "reading a kv: expected the level `local` or `majority`");
+    }
+    try {
+        co_await from.allow_stale_read(timeout);
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        co_return result<>::rejected(errc::unavailable, e.what());
+    }
+    co_return result<>();
+}
+
+/// Returns `read()` once this node's state meets the level.
+template <class Read, class Value = std::invoke_result_t<Read>>
+[[nodiscard]] net::task<result<Value>> read_kv(group from, consistency_level wanted, net::nanoseconds timeout,
+                                               Read read) {
+    const result<> current = co_await prepare_kv_read(from, wanted, timeout);
+    co_return current ? result<Value>::ok(read()) : result<Value>(current);
+}
+
+[[nodiscard]] subscription start_kv_subscriber(std::shared_ptr<kv_subscriber> made) {
+    made->schedule();
+    return subscription(std::move(made));
+}
+
+} // namespace
+
+kv::kv(raft::group group, std::shared_ptr<kv_machine> machine) : group_(group), machine_(std::move(machine)) {
+    machine_->feed().attach(*group_.hosted_);
+}
+
+// --- Reading.
+
+net::task<result<kv::lookup>> kv::get(std::string key, consistency_level wanted,
+                                      net::nanoseconds timeout) const {
+    return read_kv(group_, wanted, timeout, [machine = machine_, key = std::move(key)] {
+        lookup made{std::nullopt, machine->revision().next()};
+        if (const kv_machine::record* const found = machine->records().find(key)) {
+            made.found = item{key, found->value.text, found->revision};
+        }
+        return made;
+    });
+}
+
+net::task<result<kv::page>> kv::list(std::string prefix, std::size_t limit, std::optional<std::string> after,
+                                     consistency_level wanted, net::nanoseconds timeout) const {
+    const std::string first = after ? std::max(prefix, *after + '\0') : prefix;
+    return read_kv(group_, wanted, timeout, [machine = machine_, prefix = std::move(prefix), first, limit] {
+        page made{{}, machine->revision().next()};
+        const auto& records = machine->records();
+        for (auto at = records.lower_bound(first);
+             at != records.end() && at->first.starts_with(prefix) && made.items.size() < limit; ++at) {
+            made.items.push_back({at->first, at->second.value.text, at->second.revision});
+        }
+        return made;
+    });
+}
+
+// --- Writing.
+
+kv::transaction& kv::transaction::expect(std::string_view key, log_index revision) {
+    kv_step{kv_action::expect, revision.value, key}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::expect(lease_id lease) {
+    kv_step{kv_action::expect_lease, static_cast<std::uint64_t>(lease)}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::expect(const held_lock& lock) {
+    return expect(lock.key_, lock.fencing_number_);
+}
+
+kv::transaction& kv::transaction::get(std::string_view key) {
+    kv_step{kv_action::get, 0, key}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::put(std::string_view key, std::string_view value, time_to_live ttl) {
+    kv_step::putting(key, value, ttl).write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::put(std::string_view key, std::string_view value, lease_id lease) {
+    kv_step{kv_action::put_leased, static_cast<std::uint64_t>(lease), key, value}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::erase(std::string_view key) {
+    kv_step{kv_action::erase, 0, key}.write(steps_);
+    return *this;
+}
+
+net::task<result<kv::receipt>> kv::commit(const transaction& steps, net::nanoseconds timeout) {
+    const std::span<const std::byte> command = steps.steps_.bytes();
+    return await_kv_reply(group_.propose({command.begin(), command.end()}, timeout));
+}
+
+net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value, time_to_live ttl,
+                                       net::nanoseconds timeout) {
+    return write_kv(group_, {kv_step::putting(key, value, ttl)}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value, lease_id lease,
+                                       net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::put_leased, static_cast<std::uint64_t>(lease), key, value}},
+                    timeout);
+}
+
+net::task<result<kv::receipt>> kv::compare_and_set(std::string_view key, log_index expected,
+                                                   std::string_view value, time_to_live ttl,
+                                                   net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::expect, expected.value, key}, kv_step::putting(key, value, ttl)},
+                    timeout);
+}
+
+net::task<result<kv::receipt>> kv::erase(std::string_view key, std::optional<log_index> expected,
+                                         net::nanoseconds timeout) {
+    const kv_step erasure{kv_action::erase, 0, key};
+    return expected ? write_kv(group_, {{kv_action::expect, expected->value, key}, erasure}, timeout)
+                    : write_kv(group_, {erasure}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::resolve(operation_id which, net::nanoseconds timeout) {
+    return await_kv_reply(group_.resolve(which, timeout));
+}
+
+// --- Leases and locks.
+
+net::task<result<kv::receipt>> kv::grant(std::chrono::milliseconds length, net::nanoseconds timeout) {
+    const auto milliseconds = static_cast<std::uint64_t>(std::max<std::int64_t>(length.count(), 0));
+    return write_kv(group_, {{kv_action::grant, milliseconds}}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::renew(lease_id lease, net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::renew, static_cast<std::uint64_t>(lease)}}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::revoke(lease_id lease, net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::revoke, static_cast<std::uint64_t>(lease)}}, timeout);
+}
+
+net::task<result<>> kv::with_lock(std::string key, std::string holder, std::chrono::milliseconds length,
+                                  std::function<net::task<>(const held_lock&)> work) {
+    return kv_lock::run(*this, machine_, {std::move(key), std::move(holder), length, std::move(work)});
+}
+
+// --- Events.
+
+struct kv::watcher::state {
+    state(std::shared_ptr<kv_machine> watched, std::string key, bool is_prefix, log_index from)
+        : machine(std::move(watched)),
+          cursor(machine->feed(), std::move(key), is_prefix, from, [this] { changed.set(); }) {}
+
+    [[nodiscard]] static net::task<std::vector<event>> next(std::shared_ptr<state> own);
+
+    const std::shared_ptr<kv_machine> machine;
+    net::event changed;
+    kv_cursor cursor;
+};
+
+net::task<std::vector<kv::event>> kv::watcher::state::next(std::shared_ptr<state> own) {
+    const hosted_group& watched = own->machine->feed().group();
+    const auto fail = [&](errc code, const std::string& reason) {
+        throw_error(code, fmt::format("watching \"{}\" in group {} from revision {}: {}", own->cursor.key(),
+                                      watched.name(), own->cursor.position().value, reason));
+    };
+    // The first wait ends at once, unless the task is cancelled.
+    for (own->changed.set();; own->changed.reset()) {
+        co_await own->changed.wait();
+        if (!watched.failure().empty()) {
+            fail(errc::unavailable, watched.failure());
+        } else if (own->cursor.has_gap()) {
+            fail(errc::compacted,
+                 "this node no longer has these changes: read again, and watch from there on");
+        } else if (own->cursor.has_changes()) {
+            co_return own->cursor.take();
+        } else if (watched.was_removed()) {
+            fail(errc::unavailable, watched.diagnose());
+        }
+    }
+}
+
+kv::watcher::watcher(std::shared_ptr<state> shared) noexcept : state_(std::move(shared)) {}
+
+net::task<std::vector<kv::event>> kv::watcher::next() {
+    return state::next(state_);
+}
+
+log_index kv::watcher::position() const noexcept {
+    return state_->cursor.position();
+}
+
+kv::watcher kv::watch(std::string key, log_index from) const {
+    return watcher(std::make_shared<watcher::state>(machine_, std::move(key), false, from));
+}
+
+kv::watcher kv::watch_prefix(std::string prefix, log_index from) const {
+    return watcher(std::make_shared<watcher::state>(machine_, std::move(prefix), true, from));
+}
+
+subscription kv::on_change(std::string key, event_callback callback, std::function<void()> on_loaded) const {
+    return start_kv_subscriber(std::make_shared<kv_subscriber>(machine_, std::move(key), false,
+                                                               std::move(callback), std::move(on_loaded)));
+}
+
+subscription kv::on_change_prefix(std::string prefix, event_callback callback,
+                                  std::function<void()> on_loaded) const {
+    return start_kv_subscriber(std::make_shared<kv_subscriber>(machine_, std::move(prefix), true,
+                                                               std::move(callback), std::move(on_loaded)));
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,84 @@
+// The only command of a kv, which is a sequence of steps, and its reply.
+#pragma once
+
+#include <phoenix/crdt/byte_stream.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/raft/kv.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <span>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// The values are part of the log's format. Each comment names the meaning of kv_step::number.
+enum class kv_action : std::uint8_t {
+    expect,       ///< the revision of the key
+    expect_lease, ///< the lease
+    get,
+    put,        ///< the TTL in milliseconds; 0 for none
+    put_leased, ///< the lease
+    erase,
+    // Each of the following steps is a whole command.
+    grant,  ///< the length in milliseconds
+    claim,  ///< like `grant`; the new lease also joins the queue for the lock `key`, with `value` as its text
+    renew,  ///< the lease
+    revoke, ///< the lease
+    raise,  ///< a number that all later revisions exceed
+};
+
+/// The key and the value point into the caller's strings, or into the entry.
+struct kv_step {
+    kv_action action = kv_action::get;
+    std::uint64_t number = 0;
+    std::string_view key = {};
+    std::string_view value = {};
+
+    [[nodiscard]] static kv_step putting(std::string_view key, std::string_view value,
+                                         kv::time_to_live ttl) noexcept;
+
+    void write(crdt::byte_writer& out) const;
+
+    /// Throws crdt::decode_error.
+    [[nodiscard]] static kv_step read(crdt::byte_reader& in) {
+        constexpr auto action_max = static_cast<std::uint64_t>(kv_action::raise);
+        return {static_cast<kv_action>(in.read_varint(action_max, "a step of a transaction")),
+                in.read_varint(), in.read_string(), in.read_string()};
+    }
+};
+
+[[nodiscard]] std::vector<std::byte> encode_kv_command(std::initializer_list<kv_step> steps);
+
+/// Throws crdt::decode_error unless `data` is a well-formed command.
+void validate_kv_command(std::span<const std::byte> data);
+
+/// A reply holds all that the result needs, since kv::resolve() does not have the command.
+struct kv_reply {
+    /// Each comment names the meaning of `number`.
+    enum class verdict : std::uint8_t {
+        done,
+        granted,     ///< the lease
+        conflict,    ///< the revision that was expected
+        lease_ended, ///< the lease
+        too_large,   ///< the size of the items, up to the one that has exceeded the limit
+    };
+
+    verdict kind = verdict::done;
+    std::uint64_t number = 0;
+    /// See kv::receipt.
+    std::string_view key = {};
+    log_index found = {};
+    std::vector<kv::item> items = {};
+
+    /// `offset` is the difference between revisions and log indexes. The usual reply to a put is empty, so that no node
+    /// allocates and stores one.
+    [[nodiscard]] std::vector<std::byte> encode(std::uint64_t offset) const;
+};
+
+/// Awaits group::propose() or group::resolve(), and decodes the reply.
+[[nodiscard]] net::task<result<kv::receipt>> await_kv_reply(net::task<result<receipt>> request);
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,235 @@
+#include "raft/kv/kv_lock.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/shielded.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+
+#include "raft/group/hosted_group.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// The pause after a request that has failed.
+constexpr net::nanoseconds lock_retry_pause = std::chrono::milliseconds(20);
+
+} // namespace
+
+kv::held_lock::held_lock(net::loop& owner, std::string key) noexcept : loop_(owner), key_(std::move(key)) {}
+
+bool kv::held_lock::is_valid() const noexcept {
+    // loop::now() stands still during a turn, and so would miss a pause.
+    return loop_.backend().now() < valid_until_;
+}
+
+kv_lock::kv_lock(kv& map, kv_machine& machine, const request& wanted)
+    : map_(map), machine_(machine), group_(machine.feed().group()), loop_(group_.context().loop),
+      wanted_(wanted), held_(loop_, wanted.key),
+      entry_(machine.feed().claimants.emplace(lease_id(), &changed_)) {}
+
+kv_lock::~kv_lock() {
+    machine_.feed().claimants.erase(entry_);
+}
+
+net::task<result<>> kv_lock::run(kv map, std::shared_ptr<kv_machine> machine, request wanted) {
+    if (wanted.length < std::chrono::milliseconds(100) || wanted.length > std::chrono::hours(24)) {
+        throw_error(errc::invalid_options,
+                    fmt::format("taking the lock \"{}\": expected a lease of 100 ms to 24 h, found {} ms",
+                                wanted.key, wanted.length.count()));
+    }
+    result<> done;
+    {
+        kv_lock lock(map, *machine, wanted);
+        // A claim that was abandoned would block all others for the length of its lease.
+        co_await net::shielded(lock.run_shielded(), lock.cancelled_);
+        if (lock.cancelled_.is_set() && !lock.result_) {
+            net::throw_error(net::errc::canceled, "holding a lock");
+        }
+        done = lock.result_.value_or(result<>::rejected(errc::unavailable, lock.describe_stop()));
+    }
+    if (done.outcome == outcome::rejected) {
+        co_await net::sleep_for(
+            lock_retry_pause); // an election repeats the call, and must not block the loop
+    }
+    co_return done;
+}
+
+net::task<> kv_lock::run_shielded() {
+    co_await net::when_any(try_until_done(), forward_cancellation());
+}
+
+net::task<> kv_lock::forward_cancellation() {
+    co_await cancelled_.wait();
+    changed_.set();
+    co_await net::sleep_until(net::no_deadline);
+}
+
+net::task<> kv_lock::try_until_done() {
+    while (!result_ && !is_stopped()) {
+        co_await net::when_any(claim(), until_impatient());
+        if (entry_->first == lease_id()) {
+            continue;
+        }
+        std::exception_ptr failure;
+        try {
+            // The renewals go on until cancelled work has really ended.
+            co_await net::when_any(wait_and_work(), keep_renewing());
+        } catch (...) {
+            failure = std::current_exception();
+        }
+        // If this fails, the lease runs out.
+        co_await net::when_any(map_.revoke(entry_->first), until_impatient());
+        set_lease(lease_id());
+        if (failure) {
+            std::rethrow_exception(failure);
+        }
+    }
+}
+
+net::task<> kv_lock::claim() {
+    const kv_step step{kv_action::claim, static_cast<std::uint64_t>(wanted_.length.count()), wanted_.key,
+                       wanted_.holder};
+    std::vector<std::byte> command = encode_kv_command({step});
+    const net::monotonic_time proposed = loop_.now();
+    result<kv::receipt> claimed = co_await await_kv_reply(map_.group().propose(std::move(command)));
+    // A second claim would have to wait behind the first one, if that was applied.
+    while (claimed.outcome == outcome::unknown && claimed.error != errc::outcome_expired) {
+        co_await net::sleep_for(lock_retry_pause);
+        claimed = co_await map_.resolve(claimed.value.id);
+    }
+    if (claimed) {
+        set_lease(claimed.value.lease);
+        extend(proposed);
+    } else if (claimed.error == errc::limit_exceeded || claimed.error == errc::invalid_request) {
+        claimed.throw_if_failed();
+    } else {
+        co_await net::sleep_for(lock_retry_pause);
+    }
+}
+
+void kv_lock::set_lease(lease_id lease) noexcept {
+    auto& claimants = machine_.feed().claimants;
+    auto own = claimants.extract(entry_);
+    own.key() = lease;
+    entry_ = claimants.insert(std::move(own));
+    has_ended_ = false;
+    held_.fencing_number_ = kv::absent;
+}
+
+void kv_lock::extend(net::monotonic_time proposed) noexcept {
+    // The lease began when the leader appended the command. The reply may have taken any time, so only the time of the
+    // proposal is known to be earlier.
+    const net::nanoseconds length = wanted_.length;
+    const net::nanoseconds certain =
+        length / 100 * (100 - group_.context().options.group.clock_drift_percent);
+    renewed_at_ = proposed;
+    if (!has_ended_ && (!has_begun_ || held_.is_valid())) {
+        held_.valid_until_ = proposed + certain - length / 10;
+    }
+    changed_.set();
+}
+
+net::task<> kv_lock::keep_renewing() {
+    for (;;) {
+        co_await net::sleep_until(renewed_at_ + wanted_.length / 3);
+        const net::monotonic_time proposed = loop_.now();
+        const result<kv::receipt> renewed = co_await map_.renew(entry_->first, wanted_.length);
+        if (renewed) {
+            extend(proposed);
+        } else if (renewed.error == errc::conflict) {
+            has_ended_ = true;
+            changed_.set();
+            co_await net::sleep_until(net::no_deadline);
+        } else {
+            co_await net::sleep_for(lock_retry_pause);
+        }
+    }
+}
+
+bool kv_lock::check_claim() {
+    // While a member replays its log, the state may be older than the lease, whose id is a revision.
+    if (machine_.feed().check_ready() &&
+        machine_.revision().value >= static_cast<std::uint64_t>(entry_->first)) {
+        const std::optional<log_index> number = machine_.fencing_number(entry_->first);
+        has_ended_ = has_ended_ || !number;
+        held_.fencing_number_ = std::max(held_.fencing_number_, number.value_or(kv::absent));
+    }
+    if (has_ended_) {
+        held_.valid_until_ = {};
+    }
+    return !has_ended_;
+}
+
+net::task<> kv_lock::wait_and_work() {
+    net::event_timer timer(loop_, changed_);
+    for (net::monotonic_time give_up_at = net::no_deadline;;) {
+        if (is_stopped() || !check_claim() || loop_.now() >= give_up_at) {
+            co_return;
+        }
+        if (held_.fencing_number_ != kv::absent) {
+            // This node may learn of its turn when the lease has run out already, or is about to.
+            if (loop_.backend().now() + wanted_.length / 4 < held_.valid_until_) {
+                break;
+            }
+            // If its renewals are always too slow, it must not keep the lock from the others.
+            give_up_at = std::min(give_up_at, loop_.now() + wanted_.length);
+            timer.set(give_up_at);
+        }
+        changed_.reset();
+        co_await changed_.wait();
+    }
+    has_begun_ = true;
+    const auto first = co_await net::when_any(wanted_.work(held_), until_lost());
+    if (first.index() == 0) {
+        result_ = check_claim() && held_.is_valid()
+                      ? result<>()
+                      : result<>::unconfirmed(errc::interrupted, describe_loss());
+    } else if (!cancelled_.is_set()) {
+        result_ = is_stopped() ? result<>::unknown(errc::unavailable, describe_stop())
+                               : result<>::unknown(errc::interrupted, describe_loss());
+    }
+}
+
+net::task<> kv_lock::until_lost() {
+    net::event_timer timer(loop_, changed_);
+    while (!is_stopped() && check_claim() && held_.is_valid()) {
+        timer.set(held_.valid_until_);
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+net::task<> kv_lock::until_impatient() {
+    while (!is_stopped()) {
+        changed_.reset();
+        co_await changed_.wait();
+    }
+    if (group_.is_running()) {
+        co_await net::sleep_for(2 * group_.election_timeout());
+    }
+}
+
+bool kv_lock::is_stopped() const noexcept {
+    // A member that doubts its data fails only until it has joined again.
+    return cancelled_.is_set() || group_.is_stopping() || (!group_.failure().empty() && group_.doubt.empty());
+}
+
+std::string kv_lock::describe_stop() const {
+    return fmt::format("the lock \"{}\" cannot be held here: {}", wanted_.key,
+                       group_.failure().empty() ? "this node is stopping" : group_.failure());
+}
+
+std::string kv_lock::describe_loss() const {
+    return fmt::format("the lock \"{}\" was lost: {}", wanted_.key,
+                       has_ended_ ? "its lease has ended, or its key was written"
+                                  : "its lease was not renewed in time");
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,258 @@
+#include "raft/kv/kv_machine.hpp"
+
+#include <phoenix/config.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+[[nodiscard]] std::chrono::milliseconds kv_duration(std::uint64_t milliseconds) noexcept {
+    return std::chrono::milliseconds(std::min<std::uint64_t>(milliseconds, log_deadline_max.count()));
+}
+
+} // namespace
+
+void kv_machine::validate(std::span<const std::byte> data) const {
+    validate_kv_command(data);
+}
+
+std::vector<std::byte> kv_machine::apply(const command& next) {
+    // A majority has validated the command. If this node cannot decode it, stopping is better than diverging.
+    kv_reply reply;
+    crdt::byte_reader rest(next.data);
+    const kv_step first = kv_step::read(rest);
+    std::size_t read_bytes = 0;
+    check(first, reply, read_bytes);
+    for (crdt::byte_reader in = rest; in.remaining() > 0;) {
+        check(kv_step::read(in), reply, read_bytes);
+    }
+    if (reply.kind == kv_reply::verdict::done) {
+        execute(first, next, reply);
+        while (rest.remaining() > 0) {
+            execute(kv_step::read(rest), next, reply);
+        }
+        hand_over_locks();
+    }
+    return reply.encode(revision_offset_);
+}
+
+void kv_machine::check(const kv_step& step, kv_reply& reply, std::size_t& read_bytes) const {
+    using verdict = kv_reply::verdict;
+    switch (step.action) {
+    case kv_action::expect:
+        if (const log_index found = revision(step.key);
+            reply.kind == verdict::done && found.value != step.number) {
+            reply = {verdict::conflict, step.number, step.key, found, std::move(reply.items)};
+        }
+        break;
+    case kv_action::expect_lease:
+    case kv_action::put_leased:
+    case kv_action::renew:
+        if (reply.kind == verdict::done && !leases_.contains(lease_id{step.number})) {
+            reply.kind = verdict::lease_ended;
+            reply.number = step.number;
+        }
+        break;
+    case kv_action::get:
+        if (reply.kind != verdict::too_large) {
+            const record* const found = records().find(step.key);
+            const kv::item& added = reply.items.emplace_back(
+                found != nullptr ? kv::item{std::string(step.key), found->value.text, found->revision}
+                                 : kv::item{std::string(step.key), {}, kv::absent});
+            // Every member stores the reply until the caller has it, also in its snapshots.
+            read_bytes += added.key.size() + added.value.size();
+            if (read_bytes > command_bytes_max) {
+                reply = {verdict::too_large, read_bytes};
+            }
+        }
+        break;
+    default:
+        break;
+    }
+}
+
+void kv_machine::execute(const kv_step& step, const command& next, kv_reply& reply) {
+    switch (step.action) {
+    case kv_action::expect:
+    case kv_action::expect_lease:
+    case kv_action::get:
+        break;
+    case kv_action::put:
+        put(step.key, step.value, step.number != 0 ? next.time + kv_duration(step.number) : log_deadline(),
+            {});
+        break;
+    case kv_action::put_leased:
+        put(step.key, step.value, std::nullopt, lease_id{step.number});
+        break;
+    case kv_action::erase:
+        reply.found = remove(step.key, change_kind::removed);
+        break;
+    case kv_action::grant:
+    case kv_action::claim: {
+        // With the revision as its id, a lease differs from all those of a group whose backup was restored.
+        const lease_id made = leases_.grant(next, kv_duration(step.number), lease_id{revision().value});
+        reply = {kv_reply::verdict::granted, static_cast<std::uint64_t>(made)};
+        if (step.action == kv_action::claim) {
+            add_claim(made, {std::string(step.key), std::string(step.value)});
+            note_lock(step.key);
+        }
+        break;
+    }
+    case kv_action::renew:
+        leases_.renew(next, lease_id{step.number});
+        break;
+    case kv_action::revoke:
+        end_lease(lease_id{step.number}, change_kind::removed);
+        break;
+    case kv_action::raise:
+        revision_offset_ += step.number - std::min(step.number, revision().value);
+        break;
+    }
+}
+
+void kv_machine::put(std::string_view key, std::string_view value, log_deadline deadline, lease_id lease) {
+    record& edited = edit_record(key, deadline);
+    std::string& text = edited.value.text;
+    // A value of another size gets new memory, so that no key keeps that of a larger value.
+    if (value.size() == text.size()) {
+        value.copy(text.data(), value.size());
+    } else {
+        std::string(value).swap(text);
+    }
+    if (const lease_id former = std::exchange(edited.value.lease, lease); former != lease) {
+        // Otherwise, the end of the former lease would delete the new value.
+        leases_.release(former, key);
+        leases_.acquire({}, lease, key);
+    }
+    const bool is_new = std::exchange(edited.revision, revision()) == kv::absent;
+    feed_.publish({is_new ? change_kind::added : change_kind::changed, revision(), key, value});
+    note_lock(key);
+}
+
+log_index kv_machine::remove(std::string_view key, change_kind kind) {
+    const record* const found = records().find(key);
+    if (found == nullptr) {
+        return kv::absent;
+    }
+    const log_index former = found->revision;
+    leases_.release(found->value.lease, key);
+    erase(key);
+    feed_.publish({kind, revision(), key, {}});
+    note_lock(key);
+    return former;
+}
+
+// --- Time and leases.
+
+void kv_machine::pass_time(std::chrono::microseconds now) {
+    kv_store::pass_time(now);
+    while (const std::optional<lease_id> ended = leases_.pop_expired(now)) {
+        end_lease(*ended, change_kind::expired);
+    }
+    // Only now, so that no lock goes to a lease that has run out, too.
+    hand_over_locks();
+}
+
+log_deadline kv_machine::next_deadline() const {
+    const log_deadline key = kv_store::next_deadline();
+    const log_deadline lease = leases_.next_deadline();
+    return key && lease ? std::min(key, lease) : key ? key : lease;
+}
+
+void kv_machine::end_lease(lease_id lease, change_kind kind) {
+    for (const std::string& key : leases_.revoke(lease)) {
+        remove(key, kind);
+    }
+    if (const auto ended = claims_.extract(lease)) {
+        queues_.erase({ended.mapped().key, lease});
+        note_lock(ended.mapped().key);
+        feed_.wake(lease);
+    }
+}
+
+// --- Locks.
+
+void kv_machine::add_claim(lease_id lease, claim added) {
+    queues_.emplace(claims_.emplace(lease, std::move(added)).first->second.key, lease);
+}
+
+lease_id kv_machine::first_claimant(std::string_view key) const noexcept {
+    const auto first = queues_.lower_bound({key, lease_id()});
+    return first != queues_.end() && first->first == key ? first->second : lease_id();
+}
+
+void kv_machine::note_lock(std::string_view key) {
+    if (!queues_.empty() && first_claimant(key) != lease_id()) {
+        changed_locks_.emplace_back(key);
+    }
+}
+
+void kv_machine::hand_over_locks() {
+    while (!changed_locks_.empty()) {
+        const std::string key = std::move(changed_locks_.back());
+        changed_locks_.pop_back();
+        const lease_id first = first_claimant(key);
+        if (first == lease_id()) {
+            continue;
+        }
+        if (claim& next = claims_.at(first); !next.is_granted && find(key) == nullptr) {
+            next.is_granted = true;
+            put(key, next.holder, std::nullopt, first);
+        }
+        feed_.wake(first);
+    }
+}
+
+std::optional<log_index> kv_machine::fencing_number(lease_id claimant) const {
+    const auto own = claims_.find(claimant);
+    if (own == claims_.end()) {
+        return std::nullopt;
+    }
+    if (!own->second.is_granted) {
+        return kv::absent;
+    }
+    const record* const shown = records().find(own->second.key);
+    return shown != nullptr && shown->value.lease == claimant ? std::optional(shown->revision) : std::nullopt;
+}
+
+// --- Snapshots.
+
+void kv_machine::snapshot(crdt::byte_writer& out) const {
+    kv_store::snapshot(out);
+    out.write_varint(revision_offset_);
+    leases_.snapshot(out, false);
+    out.write_varint(claims_.size());
+    for (const auto& [lease, each] : claims_) {
+        out.write_varint(static_cast<std::uint64_t>(lease));
+        out.write_string(each.key);
+        out.write_string(each.holder);
+        out.write_byte(each.is_granted ? 1 : 0);
+    }
+}
+
+void kv_machine::restore(crdt::byte_reader& in) {
+    kv_store::restore(in);
+    revision_offset_ = in.read_varint();
+    feed_.restart();
+    leases_.restore(in);
+    queues_.clear();
+    claims_.clear();
+    changed_locks_.clear();
+    for (std::size_t left = in.read_count(4, "claims"); left > 0; --left) {
+        const lease_id lease{in.read_varint()};
+        if (!leases_.contains(lease) || claims_.contains(lease)) {
+            in.fail("at most one claim for each lease, and no others");
+        }
+        add_claim(lease, {std::string(in.read_string()), std::string(in.read_string()),
+                          in.read_varint(1, "a flag") != 0});
+    }
+}
+
+void kv_machine::on_restored(const std::string& key, const kv_value& value) {
+    leases_.acquire({}, value.lease, key);
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,216 @@
+// Tests of kv::with_lock() on three simulated nodes.
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/raft/kv.hpp>
+
+#include "kv_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <deque>
+#include <stdexcept>
+
+namespace phoenix::replication::raft::testing {
+
+BOOST_AUTO_TEST_SUITE(raft_kv_lock)
+
+namespace {
+
+struct contender {
+    std::string name;
+    /// The work takes this long.
+    net::nanoseconds time;
+    /// Null unless the work runs.
+    const kv::held_lock* held = nullptr;
+    log_index fencing_number = {};
+    net::nanoseconds began{0};
+    net::nanoseconds ended{0};
+    replication::testing::pending<result<>> outcome = {};
+};
+
+struct lock_lab : kv_lab {
+    ~lock_lab() { shut_down(); }
+
+    net::task<> work(contender* who, const kv::held_lock* held) {
+        who->held = held;
+        who->fencing_number = held->fencing_number();
+        who->began = world.elapsed();
+        const scope_exit at_end([&] {
+            who->held = nullptr;
+            who->ended = world.elapsed();
+        });
+        co_await net::sleep_for(who->time);
+    }
+
+    [[nodiscard]] net::task<result<>> take(node_id on, contender& who, std::chrono::milliseconds lease) {
+        return map(on).with_lock("lock", who.name, lease,
+                                 [this, &who](const kv::held_lock& held) { return work(&who, &held); });
+    }
+
+    /// Asks for the lock, and waits until the group has the request.
+    contender& ask(node_id on, std::string name, net::nanoseconds time = 1h,
+                   std::chrono::milliseconds lease = 3s) {
+        contender& who = contenders.emplace_back(contender{std::move(name), time});
+        who.outcome = spawn(at(on), take(on, who, lease));
+        world.run_for(20ms);
+        return who;
+    }
+
+    std::deque<contender> contenders;
+};
+
+[[nodiscard]] net::task<> fail_with_lock() {
+    co_await net::sleep_for(1ms);
+    throw std::runtime_error("a bug");
+}
+
+[[nodiscard]] net::task<> give_up_after(net::task<result<>> request, net::nanoseconds time) {
+    [[maybe_unused]] const auto done = co_await net::with_deadline(std::move(request), time);
+}
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(waiters_get_the_lock_in_order_and_do_not_poll, lock_lab) {
+    const kv_mirror& leaders = mirror(3, "lock");
+    const contender& ann = ask(1, "ann", 10s);
+    const contender& bob = ask(3, "bob", 1s);
+    const contender& carol = ask(2, "carol", 1s);
+    const contender& dave = ask(1, "dave", 1s);
+    const group_counters before = status(2).counters;
+    world.run_for(9s);
+    BOOST_TEST(status(2).counters.committed - before.committed <= 9U); // three renewals per lease
+    BOOST_TEST(status(2).counters.reads == before.reads);
+    BOOST_TEST((ann.held->is_valid() && ann.held->fencing_number() == ann.fencing_number));
+    BOOST_TEST(get(2, "lock").value().revision == ann.fencing_number);
+    BOOST_CHECK(await(dave.outcome));
+    for (const auto& [earlier, later] :
+         {std::pair(&ann, &bob), std::pair(&bob, &carol), std::pair(&carol, &dave)}) {
+        BOOST_TEST((earlier->ended < later->began && later->began < earlier->ended + 20ms));
+        BOOST_TEST(earlier->fencing_number < later->fencing_number);
+    }
+    world.run_for(100ms);
+    BOOST_TEST(leaders.calls ==
+               (texts{"loaded", "added lock=ann", "removed lock, added lock=bob",
+                      "removed lock, added lock=carol", "removed lock, added lock=dave", "removed lock"}));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_holder_that_is_cut_off_is_cancelled_before_the_next_one_begins, lock_lab) {
+    const contender& ann = ask(3, "ann");
+    const contender& bob = ask(2, "bob");
+    world.run_for(5s);
+    kv::transaction fenced;
+    fenced.expect(*ann.held).put("owner", "ann");
+    BOOST_CHECK(await(3, map(3).commit(fenced)));
+    partition({3});
+    await([&] { return bob.held != nullptr; });
+    BOOST_TEST((ann.held == nullptr && ann.ended + 300ms < bob.began));
+    const result<> lost = await(ann.outcome);
+    BOOST_TEST((lost.outcome == outcome::unknown && lost.error == errc::interrupted));
+    BOOST_TEST((await(1, map(1).commit(fenced)).error == errc::conflict));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_paused_holder_sees_that_its_lock_is_invalid, lock_lab) {
+    const contender& ann = ask(3, "ann");
+    const contender& bob = ask(2, "bob");
+    world.pause(machine(3), 1min);
+    await([&] { return bob.held != nullptr; });
+    BOOST_TEST(!ann.held->is_valid());
+    world.resume(machine(3));
+    BOOST_TEST((await(ann.outcome).error == errc::interrupted));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_waiter_whose_lease_has_ended_does_not_work_and_asks_again, lock_lab) {
+    ask(1, "ann", 1s);
+    const contender& bob = ask(3, "bob", 1s);
+    const contender& carol = ask(2, "carol", 5s);
+    // Bob's turn comes and goes while he is paused. The entries that say so wait in his connection.
+    world.pause(machine(3), 1min);
+    await([&] { return carol.held != nullptr; });
+    world.resume(machine(3));
+    BOOST_CHECK(await(bob.outcome));
+    BOOST_TEST((bob.began > carol.ended && carol.held == nullptr));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_to_the_key_ends_the_holder_first, lock_lab) {
+    const contender& ann = ask(3, "ann");
+    const contender& bob = ask(2, "bob");
+    world.pause(machine(3), 1min);
+    await(1, map(1).erase("lock")).throw_if_failed();
+    world.run_for(500ms);
+    BOOST_TEST(bob.held == nullptr);
+    world.resume(machine(3));
+    world.run_for(50ms);
+    BOOST_TEST((bob.held != nullptr && ann.ended < bob.began));
+    BOOST_TEST((await(ann.outcome).error == errc::interrupted));
+}
+
+BOOST_FIXTURE_TEST_CASE(exceptions_and_cancellations_release_the_lock_at_once, lock_lab) {
+    const auto fail = [](const kv::held_lock& /*held*/) {
+        return fail_with_lock();
+    };
+    BOOST_CHECK_THROW(static_cast<void>(await(2, map(2).with_lock("lock", "ann", 1h, fail))),
+                      std::runtime_error);
+    BOOST_TEST(!get(1, "lock"));
+    BOOST_TEST(
+        (failure_of(2, discard(map(2).with_lock("lock", "ann", 0s, fail))).code() == errc::invalid_options));
+
+    // The first cancellation comes while the claim is on its way.
+    contender bob{"bob", 1h};
+    for (const net::nanoseconds time : {net::nanoseconds(50us), net::nanoseconds(1s)}) {
+        BOOST_TEST((failure_of(2, give_up_after(take(2, bob, 1h), time)).code() == net::errc::timed_out));
+        BOOST_TEST(!get(1, "lock"));
+    }
+    const contender& carol = ask(1, "carol", 2s);
+    BOOST_TEST((failure_of(2, give_up_after(take(2, bob, 1h), 1s)).code() == net::errc::timed_out));
+    BOOST_CHECK(await(carol.outcome));
+    BOOST_TEST(!get(1, "lock"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_that_stops_releases_its_locks, lock_lab) {
+    for (const node_id leaving : {3, 1}) {
+        const contender& ann = ask(leaving, "ann", 1h, 1h);
+        ask(leaving, "waiter", 1h, 1h);
+        const contender& bob = ask(2, "bob", 1s, 1h);
+        BOOST_TEST(ann.held != nullptr);
+        world.stop(machine(leaving));
+        world.run_for(100ms);
+        BOOST_TEST((bob.held != nullptr && ann.ended < bob.began));
+        BOOST_CHECK(await(bob.outcome));
+        restart(leaving);
+        world.run_for(5s);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_claim_with_an_unknown_outcome_is_settled, lock_lab) {
+    put("warm", "up");
+    // The leader appends the claim, and gets no answer. A second claim would wait an hour for the first one.
+    world.pause(machine(2), 1min);
+    world.pause(machine(3), 1min);
+    const contender& ann = ask(1, "ann", 1s, 1h);
+    world.run_for(6s);
+    BOOST_TEST(status(1).counters.unknown > 0U);
+    world.resume(machine(2));
+    world.resume(machine(3));
+    BOOST_CHECK(await(ann.outcome));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_snapshot_keeps_the_queue, lock_lab) {
+    const contender& ann = ask(1, "ann", 50s, 1h);
+    const contender& bob = ask(3, "bob", 1s, 1h);
+    const contender& carol = ask(2, "carol", 1s, 1h);
+    kill_links(3);
+    write_many(60);
+    heal();
+    await([&] { return bob.held != nullptr; });
+    BOOST_TEST(status(3).counters.snapshots_installed > 0U);
+    BOOST_CHECK(await(carol.outcome));
+    BOOST_TEST((ann.ended < bob.began && bob.ended < carol.began));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::raft::testing
