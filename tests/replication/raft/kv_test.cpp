@@ -263,8 +263,8 @@ BOOST_FIXTURE_TEST_CASE(a_snapshot_ends_a_watcher_and_is_one_call_for_a_subscrib
     for (const char* const key : {"r/gone", "r/new value", "r/same"}) {
         put(key, "1");
     }
-    const kv_mirror& seen = mirror(3, "r/");
     kv::watcher changes = map(3).watch_prefix("r/", await(3, map(3).get("r/")).value.watch_from);
+    const kv_mirror& seen = mirror(3, "r/");
     world.run_for(100ms);
     kill_links(3);
     put("r/new value", "2");
