@@ -102,9 +102,6 @@ void validate_kv_command(std::span<const std::byte> data) {
 }
 
 std::vector<std::byte> kv_reply::encode(std::uint64_t offset) const {
-    if (kind == verdict::done && offset == 0 && found == kv::absent && items.empty()) {
-        return {};
-    }
     crdt::byte_writer out;
     out.write_byte(static_cast<std::uint8_t>(kind));
     out.write_varint(number);

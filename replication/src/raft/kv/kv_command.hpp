@@ -73,8 +73,12 @@ struct kv_reply {
     log_index found = {};
     std::vector<kv::item> items = {};
 
-    /// `offset` is the difference between revisions and log indexes. The usual reply to a put is empty, so that no node
-    /// allocates and stores one.
+    /// True for the usual reply to a put. Without an offset, it is sent as no bytes, so that no node allocates one.
+    [[nodiscard]] bool is_plain() const noexcept {
+        return kind == verdict::done && found == kv::absent && items.empty();
+    }
+
+    /// `offset` is the difference between revisions and log indexes.
     [[nodiscard]] std::vector<std::byte> encode(std::uint64_t offset) const;
 };
 

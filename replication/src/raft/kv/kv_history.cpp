@@ -3,42 +3,63 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
+#include <cstring>
 #include <iterator>
 #include <utility>
 
 namespace phoenix::replication::raft {
 
+namespace {
+
+/// Followed by the key and the value. Every member writes one for every change, and varints are too slow for that.
+struct kv_change_head {
+    std::uint64_t revision;
+    std::uint32_t value_size;
+    std::uint32_t key_size;
+    change_kind kind;
+};
+
+} // namespace
+
 void kv_history::append(const kv_change& change) {
-    if (chunks_.empty() || chunks_.back().bytes.size() > chunk_bytes_) [[unlikely]] {
-        add_chunk();
+    const std::size_t size = sizeof(kv_change_head) + change.key.size() + change.value.size();
+    if (room_ < size) [[unlikely]] {
+        add_chunk(size);
     }
     chunk& last = chunks_.back();
     last.last = change.revision;
-    last.bytes.write_byte(static_cast<std::uint8_t>(change.kind));
-    last.bytes.write_varint(change.revision.value);
-    last.bytes.write_string(change.key);
-    last.bytes.write_string(change.value);
-    end_ = last.begin + last.bytes.size();
+    const kv_change_head head{change.revision.value, static_cast<std::uint32_t>(change.value.size()),
+                              static_cast<std::uint32_t>(change.key.size()), change.kind};
+    char* const out = last.bytes.data() + (end_ - last.begin);
+    std::memcpy(out, &head, sizeof(head));
+    std::ranges::copy(change.value, std::ranges::copy(change.key, out + sizeof(head)).out);
+    end_ += size;
+    room_ -= size;
 }
 
-void kv_history::add_chunk() {
-    crdt::byte_writer spare;
-    while (end_ - begin_ > bytes_max_) {
+void kv_history::add_chunk(std::size_t size) {
+    size = std::max(size, chunk_bytes_);
+    std::vector<char> bytes;
+    room_ = 0;
+    while (!chunks_.empty() && kept_bytes_ + size > bytes_max_) {
         chunk& oldest = chunks_.front();
         forgotten_ = oldest.last;
-        begin_ += oldest.bytes.size();
-        // The memory of a large value is not reused, or all chunks could grow to that size.
-        if (oldest.bytes.capacity() <= 4 * chunk_bytes_) {
-            spare = std::move(oldest.bytes);
+        kept_bytes_ -= oldest.bytes.size();
+        if (oldest.bytes.size() == size) {
+            bytes = std::move(oldest.bytes);
         }
         chunks_.pop_front();
+        begin_ = chunks_.empty() ? end_ : chunks_.front().begin;
     }
-    spare.clear();
-    chunks_.push_back({end_, {}, std::move(spare)});
+    bytes.resize(size);
+    chunks_.push_back({end_, {}, std::move(bytes)});
+    kept_bytes_ += size;
+    room_ = size;
 }
 
 void kv_history::clear(log_index revision) noexcept {
     chunks_.clear();
+    kept_bytes_ = room_ = 0;
     begin_ = end_;
     forgotten_ = revision;
 }
@@ -52,11 +73,13 @@ kv_change kv_history::read(std::uint64_t& position) const {
     PHOENIX_ASSERT(begin_ <= position && position < end_, "only a change that is kept is read", position,
                    begin_, end_);
     const chunk& found = *std::prev(std::ranges::upper_bound(chunks_, position, {}, &chunk::begin));
-    crdt::byte_reader in(found.bytes.since(position - found.begin));
-    const kv_change change{static_cast<change_kind>(in.read_byte()), log_index(in.read_varint()),
-                           in.read_string(), in.read_string()};
-    position += in.position();
-    return change;
+    const char* const in = found.bytes.data() + (position - found.begin);
+    kv_change_head head{};
+    std::memcpy(&head, in, sizeof(head));
+    const std::string_view key(in + sizeof(head), head.key_size);
+    position += sizeof(head) + key.size() + head.value_size;
+    return {head.kind, log_index(head.revision), key,
+            std::string_view(key.data() + key.size(), head.value_size)};
 }
 
 } // namespace phoenix::replication::raft

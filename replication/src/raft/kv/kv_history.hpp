@@ -1,7 +1,6 @@
 // The latest changes of a kv on this node. They are encoded in chunks, so that a write allocates nothing for them.
 #pragma once
 
-#include <phoenix/crdt/byte_stream.hpp>
 #include <phoenix/replication/events.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
@@ -9,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication::raft {
 
@@ -23,7 +23,7 @@ struct kv_change {
 /// The position of a change is the number of bytes that were ever appended before it.
 class kv_history {
 public:
-    /// Keeps about `bytes_max` bytes, but always the last change.
+    /// Takes at most `bytes_max` bytes, but always keeps the last change.
     explicit kv_history(std::size_t bytes_max) noexcept : bytes_max_(bytes_max) {}
 
     [[nodiscard]] std::uint64_t begin() const noexcept { return begin_; }
@@ -54,15 +54,20 @@ private:
     struct chunk {
         std::uint64_t begin = 0;
         log_index last;
-        crdt::byte_writer bytes;
+        /// Used up to the `begin` of the next chunk, or to `end_`.
+        std::vector<char> bytes;
     };
 
-    void add_chunk();
+    /// Adds a chunk with room for at least `size` bytes.
+    void add_chunk(std::size_t size);
 
     const std::size_t bytes_max_;
     const std::size_t chunk_bytes_ = bytes_max_ / 128;
     /// Without gaps from `begin_` to `end_`.
     std::deque<chunk> chunks_;
+    /// The total size of the chunks, and the unused part of the last one.
+    std::size_t kept_bytes_ = 0;
+    std::size_t room_ = 0;
     std::uint64_t begin_ = 0;
     std::uint64_t end_ = 0;
     log_index forgotten_;

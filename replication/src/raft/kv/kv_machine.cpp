@@ -34,9 +34,12 @@ std::vector<std::byte> kv_machine::apply(const command& next) {
         while (rest.remaining() > 0) {
             execute(kv_step::read(rest), next, reply);
         }
-        hand_over_locks();
+        if (!changed_locks_.empty()) {
+            hand_over_locks();
+        }
     }
-    return reply.encode(revision_offset_);
+    return reply.is_plain() && revision_offset_ == 0 ? std::vector<std::byte>()
+                                                     : reply.encode(revision_offset_);
 }
 
 void kv_machine::check(const kv_step& step, kv_reply& reply, std::size_t& read_bytes) const {
@@ -129,7 +132,9 @@ void kv_machine::put(std::string_view key, std::string_view value, log_deadline 
     }
     const bool is_new = std::exchange(edited.revision, revision()) == kv::absent;
     feed_.publish({is_new ? change_kind::added : change_kind::changed, revision(), key, value});
-    note_lock(key);
+    if (!queues_.empty()) {
+        note_lock(key);
+    }
 }
 
 log_index kv_machine::remove(std::string_view key, change_kind kind) {
@@ -153,7 +158,9 @@ void kv_machine::pass_time(std::chrono::microseconds now) {
         end_lease(*ended, change_kind::expired);
     }
     // Only now, so that no lock goes to a lease that has run out, too.
-    hand_over_locks();
+    if (!changed_locks_.empty()) {
+        hand_over_locks();
+    }
 }
 
 log_deadline kv_machine::next_deadline() const {
@@ -185,7 +192,7 @@ lease_id kv_machine::first_claimant(std::string_view key) const noexcept {
 }
 
 void kv_machine::note_lock(std::string_view key) {
-    if (!queues_.empty() && first_claimant(key) != lease_id()) {
+    if (first_claimant(key) != lease_id()) {
         changed_locks_.emplace_back(key);
     }
 }
