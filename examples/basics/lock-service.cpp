@@ -1,8 +1,8 @@
 // A lock on which three nodes agree. In three terminals:
 //   `lock-service 1 alice`, `lock-service 2 bob` and `lock-service 3 carol`. They create the group within a few seconds.
-// The processes take turns, for three seconds each. If you stop the holder, the next one follows at once; if you kill it,
-// after its lease of two seconds. Each new holder gets a higher fencing number, so the protected resource can refuse
-// requests from former holders.
+// The processes take turns, for three seconds each. If you stop the holder, the next one follows at once; if you kill
+// it, after its lease of two seconds. Each new holder gets a higher fencing number, so the protected resource can
+// refuse requests from former holders.
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>

@@ -347,7 +347,8 @@ void group_runner::tick(net::monotonic_time now) {
     for (auto next = writers_.begin(); next != writers_.end() && next->first <= log_->durable(); ++next) {
         schedule(slots_.at(next->second));
     }
-    // If a group throws, those behind it stay scheduled, and it takes the last place. So it cannot keep them from running.
+    // If a group throws, those behind it stay scheduled, and it takes the last place. So it cannot keep them from
+    // running.
     std::ptrdiff_t taken = 0;
     const scope_exit at_end([&] { scheduled_.erase(scheduled_.begin(), scheduled_.begin() + taken); });
     // A group's write can make the shared log fail, which stops all groups. So check before each group.
@@ -367,8 +368,8 @@ void group_runner::run_group(slot& own) {
     const std::uint64_t group = hosted.id();
     own.is_scheduled = false;
     const net::monotonic_time due = own.driver->run();
-    // Each message of the leader postpones a follower's timeout. The timer follows only once it is less than half as far
-    // away, since an early run does no harm.
+    // Each message of the leader postpones a follower's timeout. The timer follows only once it is less than half as
+    // far away, since an early run does no harm.
     const net::monotonic_time now = context_.loop.now();
     if (due < own.due || own.due <= now || own.due - now < due - own.due) {
         move_in(timers_, group, own.due, due, net::no_deadline);

@@ -71,7 +71,8 @@ private:
     void start_groups(net::scope& children);
     void start_new_groups();
     void stop_groups(const std::string& why);
-    /// Lets the holders of locks release them while the groups still run. Otherwise, the others would wait for the leases.
+    /// Lets the holders of locks release them while the groups still run. Otherwise, the others would wait for the
+    /// leases.
     [[nodiscard]] net::task<> release_locks();
     [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> finish_log();

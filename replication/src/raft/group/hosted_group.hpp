@@ -82,8 +82,8 @@ public:
     // --- Starting and stopping.
 
     /// If true, start() applies the entries that an earlier process has recorded as committed, without waiting for a
-    /// leader. Stale reads wait for these entries. Without any, they wait for those that the first leader has committed,
-    /// since a state that this node has yet to receive is not empty.
+    /// leader. Stale reads wait for these entries. Without any, they wait for those that the first leader has
+    /// committed, since a state that this node has yet to receive is not empty.
     bool replays_at_start = false;
 
     /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
@@ -291,8 +291,8 @@ private:
     void compare(const state_report& next);
     /// True if the caller of an operation must wait for its result.
     [[nodiscard]] bool is_pending(const waiting_operation& own) const noexcept;
-    /// True if the operation ends in the turn in which it began, and its caller may retry at once. It must then wait for
-    /// the next turn, or it would keep the loop from turning.
+    /// True if the operation ends in the turn in which it began, and its caller may retry at once. It must then wait
+    /// for the next turn, or it would keep the loop from turning.
     [[nodiscard]] bool invites_retry(const waiting_operation& own) const noexcept;
     /// Returns the result of an operation. If there is none, the operation times out.
     [[nodiscard]] result<receipt> take_result(waiting_operation& own);

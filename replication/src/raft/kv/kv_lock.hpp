@@ -1,5 +1,5 @@
-// One call of kv::with_lock(). It claims the lock with a new lease, renews that lease while it waits and while it works,
-// and revokes it at the end. The state machine keeps the queue, and wakes only the claimant whose turn has come.
+// One call of kv::with_lock(). It claims the lock with a new lease, renews that lease while it waits and while it
+// works, and revokes it at the end. The state machine keeps the queue, and wakes only the claimant whose turn has come.
 #pragma once
 
 #include <phoenix/net/event.hpp>

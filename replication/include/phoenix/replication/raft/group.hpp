@@ -473,8 +473,8 @@ public:
     /// and logs each entry of its present log that fails, and applies the others.
     void recover();
 
-    /// Deletes this node's data of the group, so that the node can bootstrap or join another group of the same name. The
-    /// node forgets its votes, so use this only if its present group is given up for good. The node's other groups
+    /// Deletes this node's data of the group, so that the node can bootstrap or join another group of the same name.
+    /// The node forgets its votes, so use this only if its present group is given up for good. The node's other groups
     /// keep their data, but restart, which ends their pending requests. Refused if the service has no directory.
     [[nodiscard]] net::task<> discard(net::nanoseconds timeout = default_timeout);
 

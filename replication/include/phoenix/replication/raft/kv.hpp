@@ -188,10 +188,10 @@ public:
     /// The changes of a key or a prefix, in order and exactly once each. Use it only while its node exists.
     class watcher {
     public:
-        /// Waits for changes, and returns those of one or more whole revisions. A cancelled wait skips nothing. Only one
-        /// call may wait at a time. Throws errc::unavailable like watch::next(). Throws errc::compacted if this node
-        /// lacks the next change: it keeps about the last 4 MiB of changes, and none from before a snapshot that it has
-        /// restored. In that case, read again, and watch from there.
+        /// Waits for changes, and returns those of one or more whole revisions. A cancelled wait skips nothing. Only
+        /// one call may wait at a time. Throws errc::unavailable like watch::next(). Throws errc::compacted if this
+        /// node lacks the next change: it keeps about the last 4 MiB of changes, and none from before a snapshot that
+        /// it has restored. In that case, read again, and watch from there.
         [[nodiscard]] net::task<std::vector<event>> next();
 
         /// The revision from which a new watcher would continue this one, on any member.
@@ -213,10 +213,10 @@ public:
     /// The events are valid during the call, and never empty.
     using event_callback = std::function<void(std::span<const event>)>;
 
-    /// Reports the present items, as a local read finds them, in calls of bounded size. Then calls `on_loaded`, if given,
-    /// and goes on with changes, as whole revisions. Where a watcher would throw errc::compacted, one call reports the
-    /// net difference instead, in which all keys that are gone count as `removed`. So from `on_loaded` on, a copy that is
-    /// kept from the events is a state that the kv has had after each call, and never an earlier one.
+    /// Reports the present items, as a local read finds them, in calls of bounded size. Then calls `on_loaded`, if
+    /// given, and goes on with changes, as whole revisions. Where a watcher would throw errc::compacted, one call
+    /// reports the net difference instead, in which all keys that are gone count as `removed`. So from `on_loaded` on,
+    /// a copy that is kept from the events is a state that the kv has had after each call, and never an earlier one.
     ///
     /// Callbacks run like those of objects (docs/guides/events.md). The subscription keeps a copy of each key, but not
     /// of its value. End it on the loop's thread, or after the node.
@@ -254,17 +254,18 @@ public:
     };
 
     /// Waits for a lock, runs `work`, and releases the lock, also after an exception, a cancellation, or when the node
-    /// stops. Callers get the lock in the order of their requests, and wait through any outage. Meanwhile, `key` has the
-    /// value `holder`, which all members can read and watch. A write to the key makes the holder give up the lock.
+    /// stops. Callers get the lock in the order of their requests, and wait through any outage. Meanwhile, `key` has
+    /// the value `holder`, which all members can read and watch. A write to the key makes the holder give up the lock.
     ///
-    /// The lock has a lease of `length`, from 100 ms to 24 h, which is renewed three times per length. Without renewals,
-    /// `work` is cancelled a tenth of the length before the lease can have ended. That holds while the rates of the
-    /// members' monotonic clocks differ by at most 5 % (tuning.raft_group.clock_drift_percent).
+    /// The lock has a lease of `length`, from 100 ms to 24 h, which is renewed three times per length. Without
+    /// renewals, `work` is cancelled a tenth of the length before the lease can have ended. That holds while the rates
+    /// of the members' monotonic clocks differ by at most 5 % (tuning.raft_group.clock_drift_percent).
     ///
     /// The outcome is `ok` if `work` has returned while the lock was valid, `unconfirmed` if it has returned later,
-    /// `unknown` if it was cancelled, and `rejected` if it has not begun. The error is errc::interrupted if the lock was
-    /// lost, and errc::unavailable if this node stops or applies no further entries. Throws the exceptions of `work`,
-    /// errc::invalid_options for the length, and errc::limit_exceeded if `key` and `holder` do not fit into a command.
+    /// `unknown` if it was cancelled, and `rejected` if it has not begun. The error is errc::interrupted if the lock
+    /// was lost, and errc::unavailable if this node stops or applies no further entries. Throws the exceptions of
+    /// `work`, errc::invalid_options for the length, and errc::limit_exceeded if `key` and `holder` do not fit into a
+    /// command.
     [[nodiscard]] net::task<result<>> with_lock(std::string key, std::string holder,
                                                 std::chrono::milliseconds length,
                                                 std::function<net::task<>(const held_lock&)> work);

@@ -170,8 +170,8 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
-    /// The index of the entry that is being applied, or else of the last one in the state. It is the same on all members,
-    /// so pass_time() can use it to number its changes.
+    /// The index of the entry that is being applied, or else of the last one in the state. It is the same on all
+    /// members, so pass_time() can use it to number its changes.
     [[nodiscard]] log_index entry_index() const noexcept { return entry_index_; }
 
     /// Returns the earliest time at which something in the state expires. While there is a deadline, the leader commits
