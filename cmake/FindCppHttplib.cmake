@@ -27,4 +27,4 @@ check_cxx_source_compiles("#include <httplib.h>
 int main() { return httplib::Server().bind_to_port(\"localhost\", 0); }" CPP_HTTPLIB_WORKS)
 cmake_pop_check_state()
 find_package_handle_standard_args(CppHttplib REQUIRED_VARS CPP_HTTPLIB_WORKS
-  REASON_FAILURE_MESSAGE "the example http-service is left out: install libcpp-httplib-dev and pkg-config")
+  REASON_FAILURE_MESSAGE "the example gateway is left out: install libcpp-httplib-dev and pkg-config")

@@ -806,6 +806,12 @@ BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
     };
     const result<> counted = thread.call(count_hit).get();
     BOOST_TEST((counted && thread.flush() && hits->value() == 1));
+    const auto add_flag = [name = std::string("polite")](auto flags) {
+        flags.add(name);
+    };
+    const bool is_set = thread.update<set<std::string>>("flags", add_flag) && thread.flush();
+    const auto flags = thread.view_of<set<std::string>>("flags");
+    BOOST_TEST((is_set && flags->contains("polite")));
 }
 
 namespace {

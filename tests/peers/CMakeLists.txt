@@ -49,7 +49,7 @@ if(TARGET example_phoenix_peer)
     "$<TARGET_FILE:example_phoenix_peer>" --agent-node "$<TARGET_FILE:agent_node>")
   set_tests_properties(peers/baseline PROPERTIES COST 10)
 endif()
-if(TARGET example_http-service)
-  phoenix_command_test(peers/http_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/http_example.py"
-    "$<TARGET_FILE:example_http-service>")
+if(TARGET example_gateway)
+  phoenix_command_test(peers/gateway_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/gateway_example.py"
+    "$<TARGET_FILE:example_gateway>")
 endif()

@@ -51,6 +51,43 @@ result<> node_thread::flush(net::nanoseconds timeout) {
     return host_->flush(timeout);
 }
 
+basic_view<pinned<std::string>> node_thread::view_of(const raft::kv& store, std::string key,
+                                                     net::nanoseconds timeout) {
+    return basic_view<pinned<std::string>>(open_kv_view(store, std::move(key), false, timeout));
+}
+
+table_view<std::string> node_thread::view_of_prefix(const raft::kv& store, std::string prefix,
+                                                    net::nanoseconds timeout) {
+    return table_view<std::string>(open_kv_view(store, std::move(prefix), true, timeout));
+}
+
+std::shared_ptr<const detail::view_state>
+node_thread::open_kv_view(const raft::kv& store, std::string key, bool is_prefix, net::nanoseconds timeout) {
+    // The subscription would wait without a limit.
+    call([&](node&) { return store.get(key, consistency_level::local, timeout); }).get().throw_if_failed();
+    return open_view([store, key = std::move(key), is_prefix](node&, change_feed&, detail::view_sink& sink) {
+        const auto show = [&sink](std::span<const raft::kv::event> events) {
+            detail::put_values<std::string>(sink, [events](auto put) {
+                for (const raft::kv::event& each : events) {
+                    const bool is_gone =
+                        each.kind == change_kind::removed || each.kind == change_kind::expired;
+                    put(each.key, is_gone ? std::nullopt : std::optional(each.value));
+                }
+            });
+        };
+        const auto complete = [&sink] {
+            sink.complete();
+        };
+        using text = detail::plain_state<std::string>;
+        if (is_prefix) {
+            sink.begin(std::make_unique<detail::prefix_copy<text>>());
+            return store.on_change_prefix(key, show, complete);
+        }
+        sink.begin(std::make_unique<detail::object_copy<text>>(text()));
+        return store.on_change(key, show, complete);
+    });
+}
+
 void node_thread::submit(std::unique_ptr<detail::call_job> call, std::stop_token stop) {
     call->stop = std::move(stop);
     static_cast<void>(host_->submit(std::move(call)));

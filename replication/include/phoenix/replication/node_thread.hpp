@@ -238,6 +238,14 @@ public:
                            [] { return std::make_unique<detail::prefix_copy<stored_type<T>>>(); }));
     }
 
+    /// Views the value of a key of this node's kv, or the values under a prefix. The view shows a state that the kv has
+    /// had, with whole transactions, but follows like kv::on_change(): it may be stale, and flush() does not wait for
+    /// it. Opening needs no quorum. Throws errc::unavailable if this node has not had the data within `timeout`.
+    [[nodiscard]] basic_view<pinned<std::string>>
+    view_of(const raft::kv& store, std::string key, net::nanoseconds timeout = std::chrono::seconds(30));
+    [[nodiscard]] table_view<std::string> view_of_prefix(const raft::kv& store, std::string prefix,
+                                                         net::nanoseconds timeout = std::chrono::seconds(30));
+
     /// Views the visible entries of a presence room, under the keys "NODE:INCARNATION:ID". The view follows
     /// presence::on_change(), and flush() does not wait for that. An entry that is not a T is logged, and left out.
     template <class T>
@@ -384,6 +392,8 @@ private:
             std::unique_ptr<detail::write_job>(new detail::typed_write(std::move(key), std::move(run))));
     }
 
+    [[nodiscard]] std::shared_ptr<const detail::view_state>
+    open_kv_view(const raft::kv& store, std::string key, bool is_prefix, net::nanoseconds timeout);
     void submit(std::unique_ptr<detail::call_job> call, std::stop_token stop);
     result<> submit_background(std::unique_ptr<detail::call_job> call);
     result<> submit(std::unique_ptr<detail::write_job> write);
