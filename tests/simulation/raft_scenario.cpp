@@ -169,12 +169,15 @@ net::sim::outcome run_kv(const net::sim::run_options& options) {
     net::sim::random_source random(options.seed, "kv scenario");
     raft_shape shape = draw_raft_shape(random);
     shape.nodes = random.below(3) == 0 ? 5 : 3;
-    const bool has_pauses = options.adjusted(draw_plan(options.seed, shape)).faults.pauses.every > 0s;
-    const auto lease = std::chrono::duration_cast<std::chrono::milliseconds>(400ms + 8 * shape.round_trip);
+    // The renewals of the lock alone would saturate a group that commits only a few entries in each round trip.
+    std::size_t& in_flight = shape.service.group.in_flight_messages_max;
+    in_flight = std::max<std::size_t>(in_flight, 16);
+    const net::sim::plan plan = options.adjusted(draw_plan(options.seed, shape));
+    const auto lease = std::chrono::duration_cast<std::chrono::milliseconds>(400ms + 16 * plan.latency);
     kv_clients clients({.history_bytes = std::size_t{64} << random.below(10),
                         .filler_bytes = shape.filler_bytes,
                         .lease = lease,
-                        .has_pauses = has_pauses});
+                        .has_pauses = plan.faults.pauses.every > 0s});
     return run_group(options, shape, clients, random);
 }
 

@@ -2,8 +2,8 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
@@ -66,6 +66,16 @@ struct lock_lab : kv_lab {
 [[nodiscard]] net::task<> fail_with_lock() {
     co_await net::sleep_for(1ms);
     throw std::runtime_error("a bug");
+}
+
+[[nodiscard]] net::task<> clean_up_after(net::event* stop) {
+    co_await stop->wait();
+    co_await net::sleep_for(50ms);
+}
+
+[[nodiscard]] net::task<> work_with_cleanup(const kv::held_lock& /*held*/) {
+    net::event stop;
+    co_await net::shielded(clean_up_after(&stop), stop);
 }
 
 [[nodiscard]] net::task<> give_up_after(net::task<result<>> request, net::nanoseconds time) {
@@ -183,6 +193,24 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_stops_releases_its_locks, lock_lab) {
         restart(leaving);
         world.run_for(5s);
     }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_that_stops_waits_for_work_that_cleans_up, lock_lab) {
+    spawn(at(3), map(3).with_lock("lock", "ann", 1h, work_with_cleanup));
+    world.run_for(20ms);
+    const contender& bob = ask(2, "bob", 1s, 1h);
+    world.stop(machine(3));
+    world.run_for(40ms);
+    BOOST_TEST(bob.held == nullptr);
+    world.run_for(40ms);
+    BOOST_TEST(bob.held != nullptr);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_waiter_whose_lease_is_nearly_over_renews_it_before_it_works, lock_lab) {
+    ask(1, "ann", 1s);
+    const contender& bob = ask(3, "bob", 1s);
+    world.pause(machine(3), 2800ms);
+    BOOST_CHECK(await(bob.outcome));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_claim_with_an_unknown_outcome_is_settled, lock_lab) {
