@@ -27,18 +27,18 @@
 
 namespace phoenix::crdt::detail {
 
-struct log_position {
+struct timed_position {
     timestamp time;
     dot by;
 
-    friend auto operator<=>(const log_position&, const log_position&) = default;
+    friend auto operator<=>(const timed_position&, const timed_position&) = default;
 
     void write(byte_writer& out) const {
         time.write(out);
         write_value(out, by);
     }
 
-    [[nodiscard]] static log_position read(byte_reader& in) {
+    [[nodiscard]] static timed_position read(byte_reader& in) {
         return {timestamp::read(in), read_value<dot>(in)};
     }
 };
@@ -46,8 +46,8 @@ struct log_position {
 } // namespace phoenix::crdt::detail
 
 template <>
-struct std::hash<phoenix::crdt::detail::log_position> {
-    [[nodiscard]] std::size_t operator()(const phoenix::crdt::detail::log_position& where) const noexcept {
+struct std::hash<phoenix::crdt::detail::timed_position> {
+    [[nodiscard]] std::size_t operator()(const phoenix::crdt::detail::timed_position& where) const noexcept {
         return std::hash<phoenix::crdt::dot>()(where.by);
     }
 };
@@ -55,9 +55,10 @@ struct std::hash<phoenix::crdt::detail::log_position> {
 namespace phoenix::crdt::detail {
 
 template <class Entry>
-class log_store : public wrapped_store<log_store<Entry>, dot_map<log_position, dot_fun<value_slot<Entry>>>> {
+class log_store
+    : public wrapped_store<log_store<Entry>, dot_map<timed_position, dot_fun<value_slot<Entry>>>> {
     using slot = value_slot<Entry>;
-    using base = wrapped_store<log_store, dot_map<log_position, dot_fun<slot>>>;
+    using base = wrapped_store<log_store, dot_map<timed_position, dot_fun<slot>>>;
 
 public:
     class editor;
@@ -113,7 +114,7 @@ public:
         friend bool operator==(const iterator&, const iterator&) = default;
 
         const log_store* log = nullptr;
-        std::set<log_position>::const_iterator at = {};
+        std::set<timed_position>::const_iterator at = {};
     };
 
     [[nodiscard]] std::size_t size() const noexcept { return order_.size(); }
@@ -124,7 +125,7 @@ public:
     [[nodiscard]] iterator end() const noexcept { return {this, order_.end()}; }
 
     void explain(explanation& facts, const causal_context& /*context*/) const {
-        for (const log_position& each : order_) {
+        for (const timed_position& each : order_) {
             facts.add(explanation::verdict::stands, value_text(slot_at(each)),
                       "appended at " + to_string(each.time), {each.by});
         }
@@ -136,9 +137,9 @@ public:
 
     /// Finds the index of a removed entry from the front, and that of a new one from the back.
     [[nodiscard]] diff_type start_diff(const log_store& theirs, const diff_scope& scope) const {
-        std::vector<log_position> removed;
-        std::vector<log_position> added;
-        this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const log_position& each) {
+        std::vector<timed_position> removed;
+        std::vector<timed_position> added;
+        this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const timed_position& each) {
             if (!theirs.inner_.contains(each)) {
                 if (scope.join == nullptr || scope.join->theirs().contains(each.by)) {
                     removed.push_back(each);
@@ -153,7 +154,7 @@ public:
         splice_builder<Entry> splices;
         auto next = order_.begin();
         std::size_t earlier = 0;
-        for (const log_position& each : removed) {
+        for (const timed_position& each : removed) {
             for (; *next < each; ++next) {
                 ++earlier;
             }
@@ -177,12 +178,12 @@ public:
     // --- The requirements of a dot store.
 
     void join(const log_store& theirs, const join_scope& scope, dot_changes& changes) {
-        std::vector<log_position> affected;
+        std::vector<timed_position> affected;
         this->inner_.for_each_affected(theirs.inner_, &scope,
-                                       [&](const log_position& each) { affected.push_back(each); });
+                                       [&](const timed_position& each) { affected.push_back(each); });
         try {
             this->inner_.join(theirs.inner_, scope, changes);
-            for (const log_position& each : affected) {
+            for (const timed_position& each : affected) {
                 if (this->inner_.contains(each)) {
                     order_.insert(each);
                 } else {
@@ -226,7 +227,7 @@ private:
     template <class...>
     friend class converter;
 
-    [[nodiscard]] const slot& slot_at(const log_position& where) const {
+    [[nodiscard]] const slot& slot_at(const timed_position& where) const {
         return this->inner_.find(where)->begin()->value;
     }
 
@@ -237,7 +238,7 @@ private:
         }
     }
 
-    void put(const log_position& where, compact_dot under, slot entry, dot_changes& changes) {
+    void put(const timed_position& where, compact_dot under, slot entry, dot_changes& changes) {
         const auto ordered = order_.insert(order_.end(), where);
         try {
             this->inner_.update(where, changes, [&](dot_fun<slot>& only) {
@@ -251,7 +252,7 @@ private:
     }
 
     /// The keys of `inner_`.
-    std::set<log_position> order_;
+    std::set<timed_position> order_;
 };
 
 template <class Entry>
@@ -265,7 +266,7 @@ public:
     void append(slot entry, timestamp time) {
         expect_within_limit(entry);
         const compact_dot minted = edit_.mint();
-        log_position where{time, edit_.context().expand(minted)};
+        timed_position where{time, edit_.context().expand(minted)};
         // A clock does not follow a peer that is far ahead, but an entry must follow all that its writer has seen.
         if (!mine_.empty() && where < *mine_.order_.rbegin()) {
             where.time = {mine_.order_.rbegin()->time.wall_us + 1, 0};
@@ -275,14 +276,14 @@ public:
     }
 
     void append_all(const log_store& other, timestamp time) {
-        for (const log_position& each : other.order_) {
+        for (const timed_position& each : other.order_) {
             append(other.slot_at(each), time);
         }
     }
 
     void trim(std::size_t kept) {
         while (mine_.size() > kept) {
-            const log_position oldest = *mine_.order_.begin();
+            const timed_position oldest = *mine_.order_.begin();
             mine_.inner_.erase(oldest, edit_.mine, [this](compact_dot each) { edit_.supersede(each); });
             mine_.order_.erase(oldest);
             delta_.inner_.erase(oldest, edit_.delta);
