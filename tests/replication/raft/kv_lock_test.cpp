@@ -199,11 +199,10 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_stops_waits_for_work_that_cleans_up, lock_la
     spawn(at(3), map(3).with_lock("lock", "ann", 1h, work_with_cleanup));
     world.run_for(20ms);
     const contender& bob = ask(2, "bob", 1s, 1h);
+    const net::nanoseconds stopped = world.elapsed();
     world.stop(machine(3));
-    world.run_for(40ms);
-    BOOST_TEST(bob.held == nullptr);
-    world.run_for(40ms);
-    BOOST_TEST(bob.held != nullptr);
+    world.run_for(100ms);
+    BOOST_TEST((bob.held != nullptr && bob.began > stopped + 50ms));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_waiter_whose_lease_is_nearly_over_renews_it_before_it_works, lock_lab) {
