@@ -161,14 +161,16 @@ BOOST_AUTO_TEST_CASE(two_replicas_never_drop_both_of_two_equal_writes) {
     BOOST_TEST(writes_in(one) == 3U);
 }
 
-BOOST_AUTO_TEST_CASE(a_delta_that_drops_a_write_brings_the_writes_that_cover_it) {
+BOOST_AUTO_TEST_CASE(a_delta_neither_lowers_the_value_of_a_receiver_nor_repeats_the_writes_of_others) {
     resettable<bit_mask> one;
     resettable<bit_mask> two;
     resettable<bit_mask> behind = offer(one, alice, {1}, 1);
     one.join(offer(two, bob, {3}, 2));
-    behind.join(offer(one, alice, {8}, 3));
-    BOOST_TEST(writes_in(one) == 2U);
-    BOOST_TEST(behind.value().bits == 11U);
+    const resettable<bit_mask> delta = offer(one, alice, {8}, 3);
+    // A member that has been excluded sends this to replicas that may have removed and forgotten all earlier writes.
+    BOOST_TEST(delta.value().bits == 8U);
+    behind.join(delta);
+    BOOST_TEST(behind.value().bits == 9U);
 }
 
 BOOST_AUTO_TEST_CASE(endless_writes_and_restarts_leave_the_state_bounded) {
@@ -176,14 +178,14 @@ BOOST_AUTO_TEST_CASE(endless_writes_and_restarts_leave_the_state_bounded) {
     resettable<maximum> falling;
     resettable<top_ten> best;
     for (std::uint64_t time = 1; time <= 1000; ++time) {
-        const replica_id here{node_id(1 + time % 3), time};
+        const replica_id here{node_id(1 + time % 3), 1 + time / 100};
         offer(rising, here, sample<maximum>(time), time);
         offer(falling, here, sample<maximum>(1000 - time), time);
         offer(best, here, top_ten::of(std::to_string(time), static_cast<int>(time)), time);
-        BOOST_REQUIRE(writes_in(rising) <= 3 && writes_in(falling) == 1 && writes_in(best) <= 30);
+        BOOST_REQUIRE(writes_in(rising) <= 3 && writes_in(falling) == 1 && writes_in(best) <= 60);
         best.collect(best, here);
     }
-    BOOST_TEST(encode(best).size() < 1000U);
+    BOOST_TEST(encode(best).size() < 2000U);
 }
 
 BOOST_AUTO_TEST_CASE(the_work_and_the_bytes_of_a_write_do_not_grow_with_the_state) {

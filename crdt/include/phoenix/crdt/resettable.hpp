@@ -11,7 +11,7 @@
 // - A removal drops the writes that its replica has seen. Concurrent writes survive, and bring back only their own
 //   deltas. So a delta with a running total brings back the whole total: count with a counter instead.
 // - A write that adds nothing to the value is neither kept nor sent, so it does not survive a concurrent removal.
-// - A write that later ones cover may be dropped. A removal that has seen only those then removes it, too.
+// - A replica may drop a write that its own later ones cover. A removal that has seen only those then removes it, too.
 //
 // Writers drop covered writes in passes, which take a constant time for each written byte on average. A single pass,
 // and a join that removes writes, take time in proportion to the state. So this type suits summaries of a bounded size;
@@ -346,29 +346,26 @@ private:
         delta_.bytes_ += key.size();
     }
 
+    /// Only this replica's writes count as covering, since each receiver of the delta has them. If it lacked a covering
+    /// write, its value would fall. Nor can the delta repeat such a write: a member that returns after its exclusion
+    /// would then bring back data that the others have removed and forgotten.
     void drop_covered() {
         Lattice later{};
-        std::vector<const table::entry*> kept;
-        std::size_t covering = 0;
         std::vector<std::string> covered;
         std::size_t covered_bytes = 0;
         for (const auto& [order, write] : mine_.latest_first()) {
-            if (crdt::is_bottom(raise(later, delta_of(write->key)))) {
+            bool is_own = false;
+            write->store.for_each_dot(
+                [&](detail::compact_dot each) { is_own = each.slot() == edit_.here(); });
+            const Lattice written = delta_of(write->key);
+            if (is_own ? crdt::is_bottom(raise(later, written)) : written.leq(later)) {
                 covered.push_back(write->key);
                 covered_bytes += write->key.size();
-                covering = kept.size();
-            } else {
-                kept.push_back(write);
             }
         }
-        // The delta may be as large as the state, and each receiver rebuilds its value. A few bytes are not worth that.
+        // Each receiver rebuilds its value. A few bytes are not worth that.
         if (3 * covered_bytes < mine_.bytes_) {
             return;
-        }
-        // A receiver may lack the covering writes of other replicas. Without them, its value would fall, and would stay
-        // too low if all replicas that have them failed.
-        for (const table::entry* each : std::span(kept).first(covering)) {
-            repeat(*each);
         }
         for (const std::string& key : covered) {
             mine_.inner_.erase(key, edit_.mine, [this](detail::compact_dot each) { edit_.supersede(each); });
@@ -376,12 +373,6 @@ private:
         }
         mine_.bytes_ -= covered_bytes;
         delta_.rebuild();
-    }
-
-    void repeat(const table::entry& write) {
-        delta_.inner_.update(write.key, edit_.delta, [&](detail::dot_set& dots) {
-            write.store.for_each_dot([&](detail::compact_dot each) { edit_.repeat(each, dots); });
-        });
     }
 
     resettable_store& mine_;

@@ -34,23 +34,6 @@ public:
     /// Records that this edit removes a dot. finish() adds it to the delta's context, so that receivers remove it too.
     void supersede(compact_dot d) { superseded_.push_back(d); }
 
-    /// Adds a live dot of the state to the delta, and to `dots`, which is its dot_set there.
-    template <class Set>
-    void repeat(compact_dot d, Set& dots) {
-        const compact_dot repeated = in_delta(d);
-        if (dots.contains(repeated)) {
-            return;
-        }
-        // Nothing may throw between the two insertions. A dot that is only in the context counts as removed.
-        dot_intervals counter;
-        counter.insert(repeated.counter());
-        delta_context_.make_room(repeated.slot(), counter);
-        delta.added.make_room(1);
-        dots.insert(repeated);
-        delta.added.push_back(repeated);
-        delta_context_.join(repeated.slot(), counter);
-    }
-
     /// Removes all dots of a dot_map, and of its counterpart in the delta.
     template <class Map>
     void clear(Map& map, Map& delta_map) {
