@@ -90,6 +90,19 @@ BOOST_FIXTURE_TEST_CASE(a_count_without_a_deadline_gets_one_even_from_a_refused_
     BOOST_TEST(await(user, count(consistency_level::all)).value_or_throw() == 5);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_refusal_at_another_replica_does_not_cancel_the_deadline_of_a_new_window,
+                        quota_lab) {
+    const auto request = [&](node_id id, std::int64_t amount) {
+        return spawn(at(id), on.at(id).space.update(on.at(id).take, key, amount, consistency_level::local, 1s,
+                                                    {.lifetime = 1s, .keeps_deadline = true}));
+    };
+    const auto granted = request(replicas[0], 3);
+    const auto refused = request(replicas[1], 4);
+    BOOST_TEST((await(granted).value_or_throw() && !await(refused).value_or_throw()));
+    world.run_for(1100ms);
+    BOOST_TEST(await(request(replicas[0], 3)).value_or_throw());
+}
+
 BOOST_FIXTURE_TEST_CASE(concurrent_requests_keep_a_quota_only_at_one_replica, quota_lab) {
     const auto granted = [&](node_id preferred) {
         std::vector<pending<result<bool>>> requests;

@@ -513,14 +513,25 @@ private:
             const bool had_delta = has_delta<stored>(input);
             object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
+            [[maybe_unused]] bool is_new = false;
+            if constexpr (expirable<stored>) {
+                is_new = input.lifetime &&
+                         !input.objects.read<stored>(input.key).exists(input.objects.wall_time());
+            }
             bytes value;
             change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
                 body(input.objects, state, delta, argument, value);
             });
             const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
-                if (input.lifetime && !(input.keeps_deadline && target.deadline())) {
-                    target.expire_after(*input.lifetime);
+                if (input.lifetime && !(input.keeps_deadline && target.deadline()) &&
+                    !target.expire_after(*input.lifetime) && is_new) {
+                    // Even an operation that writes nothing has started the object anew, with the deadline `never`. That
+                    // would outlast the deadline of a concurrent write.
+                    const std::uint64_t end =
+                        input.objects.wall_time() + static_cast<std::uint64_t>(input.lifetime->count());
+                    input.objects.change<stored>(
+                        input.key, [end](stored& all, const auto& here) { return all.expire_at(here, end); });
                 }
             }
             return operation_effect{has_own_delta, std::move(value)};
