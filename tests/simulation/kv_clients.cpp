@@ -288,7 +288,13 @@ net::task<> kv_clients::watch(kv map) {
         kv::watcher changes = map.watch_prefix(own->prefix, from);
         try {
             for (;;) {
-                const std::vector<kv::event> events = co_await changes.next();
+                // A wait that loses a race must leave its events for the next one.
+                const net::nanoseconds patience = 1ms * (here.random() % 50);
+                const auto first = co_await net::when_any(changes.next(), net::sleep_for(patience));
+                if (first.index() != 0) {
+                    continue;
+                }
+                const std::vector<kv::event>& events = std::get<0>(first);
                 take_watched(*own, from, events);
                 from = events.at(events.size() - 1).revision.next();
                 if (here.random() % 16 == 0) {

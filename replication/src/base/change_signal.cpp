@@ -2,34 +2,9 @@
 
 #include <phoenix/replication/detail/scope_exit.hpp>
 
-#include <coroutine>
+#include "base/cancellation_check.hpp"
 
 namespace phoenix::replication {
-
-namespace {
-
-/// Throws errc::canceled if the task was cancelled. Never suspends.
-class cancellation_check {
-public:
-    [[nodiscard]] bool await_ready() const noexcept { return false; }
-
-    template <net::task_promise Promise>
-    bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
-        is_canceled_ = awaiting.promise().current_strand().stop_requested();
-        return false;
-    }
-
-    void await_resume() const {
-        if (is_canceled_) {
-            net::throw_error(net::errc::canceled, "the wait was cancelled");
-        }
-    }
-
-private:
-    bool is_canceled_ = false;
-};
-
-} // namespace
 
 net::task<bool> change_signal::until(condition holds, net::monotonic_time deadline) {
     net::loop& loop = co_await net::this_loop();
@@ -39,7 +14,6 @@ net::task<bool> change_signal::until(condition holds, net::monotonic_time deadli
     waiters_.push_back(&self);
     const scope_exit leave([this, &self] { std::erase(waiters_, &self); });
     for (;;) {
-        // An event ignores a cancellation that comes after the wake-up.
         co_await cancellation_check();
         if (holds()) {
             co_return true;

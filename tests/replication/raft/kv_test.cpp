@@ -1,4 +1,5 @@
 // Tests of raft::kv on three simulated nodes.
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
 #include "kv_lab.hpp"
@@ -227,6 +228,15 @@ BOOST_FIXTURE_TEST_CASE(a_watcher_continues_a_read_on_another_node, kv_lab) {
     BOOST_TEST(describe(await(2, map(2).watch_prefix("b/", changes.position()).next())) == "expired b/2");
     put("b", "exact");
     BOOST_TEST(describe(await(1, map(1).watch("b", from).next())) == "added b=exact");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_watcher_that_loses_a_race_keeps_its_events, kv_lab) {
+    const log_index from = put("other", "").next();
+    std::array both{map(1).watch("a", from), map(1).watch("b", from)};
+    const auto race = spawn(at(1), net::when_any(both[0].next(), both[1].next()));
+    await(1, map(1).commit(kv::transaction().put("a", "1").put("b", "1"))).throw_if_failed();
+    const std::size_t loser = 1 - await(race).index();
+    BOOST_TEST(describe(await(1, both.at(loser).next())) == (loser == 0 ? "added a=1" : "added b=1"));
 }
 
 BOOST_FIXTURE_TEST_CASE(trap_watch_skips_changes, kv_lab) {

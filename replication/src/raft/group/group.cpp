@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/error.hpp>
 
+#include "base/cancellation_check.hpp"
 #include "raft/group/hosted_group.hpp"
 #include "raft/group/member_changes.hpp"
 #include "raft/group/snapshot_store.hpp"
@@ -186,6 +187,7 @@ std::size_t pipeline::size() const noexcept {
 net::task<change> watch::next() {
     for (;;) {
         co_await group_->until_applied(next_);
+        co_await cancellation_check();
         const entry_log& log = group_->core().log();
         if (next_ <= log.base()) {
             throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "

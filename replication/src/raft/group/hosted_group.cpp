@@ -52,7 +52,10 @@ void hosted_group::start(group_host& host, saved_state before) {
     if (replays_at_start) {
         core_->commit_recorded();
         const log_index recorded = core_->log().committed();
-        readable_from_ = recorded != log_index() ? std::optional(recorded) : std::nullopt;
+        // A process may have stopped during its first catch-up. The entry that adds this member follows all older data.
+        const bool has_caught_up =
+            recorded != log_index() && core_->log().members_at(recorded).has(core_->self());
+        readable_from_ = has_caught_up ? std::optional(recorded) : std::nullopt;
     }
     set_restoring(core_->log().snapshot().index != log_index());
 }

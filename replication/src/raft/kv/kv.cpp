@@ -2,6 +2,7 @@
 
 #include <phoenix/net/event.hpp>
 
+#include "base/cancellation_check.hpp"
 #include "raft/group/hosted_group.hpp"
 #include "raft/kv/kv_command.hpp"
 #include "raft/kv/kv_lock.hpp"
@@ -201,6 +202,7 @@ net::task<std::vector<kv::event>> kv::watcher::state::next(std::shared_ptr<state
     // The first wait ends at once, unless the task is cancelled.
     for (own->changed.set();; own->changed.reset()) {
         co_await own->changed.wait();
+        co_await cancellation_check();
         if (!watched.failure().empty()) {
             fail(errc::unavailable, watched.failure());
         } else if (own->cursor.has_gap()) {

@@ -19,6 +19,7 @@ namespace {
 
 /// The pause after a request that has failed.
 constexpr net::nanoseconds lock_retry_pause = std::chrono::milliseconds(20);
+constexpr net::nanoseconds rejection_pause = std::chrono::milliseconds(500);
 
 } // namespace
 
@@ -55,8 +56,8 @@ net::task<result<>> kv_lock::run(kv map, std::shared_ptr<kv_machine> machine, re
         done = lock.result_.value_or(result<>::rejected(errc::unavailable, lock.describe_stop()));
     }
     if (done.outcome == outcome::rejected) {
-        co_await net::sleep_for(
-            lock_retry_pause); // an election repeats the call, and must not block the loop
+        // An election repeats the call, and must not keep the loop busy or flood a log.
+        co_await net::sleep_for(rejection_pause);
     }
     co_return done;
 }
@@ -218,12 +219,15 @@ net::task<> kv_lock::until_impatient() {
 
 bool kv_lock::is_stopped() const noexcept {
     // A member that doubts its data fails only until it has joined again.
-    return cancelled_.is_set() || group_.is_stopping() || (!group_.failure().empty() && group_.doubt.empty());
+    return cancelled_.is_set() || group_.is_stopping() || group_.was_removed() ||
+           (!group_.failure().empty() && group_.doubt.empty());
 }
 
 std::string kv_lock::describe_stop() const {
     return fmt::format("the lock \"{}\" cannot be held here: {}", wanted_.key,
-                       group_.failure().empty() ? "this node is stopping" : group_.failure());
+                       !group_.failure().empty() ? group_.failure()
+                       : group_.was_removed()    ? group_.diagnose()
+                                                 : "this node is stopping");
 }
 
 std::string kv_lock::describe_loss() const {

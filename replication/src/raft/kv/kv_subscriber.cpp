@@ -65,15 +65,20 @@ std::vector<kv::event> kv_subscriber::advance() {
         scan_from_ = cursor_.key();
         phase_ = phase_ == phase::loading ? phase::loading : phase::recovering;
     }
-    std::vector<kv::event> events = cursor_.take();
-    if (phase_ != phase::following) {
-        for (kv::event& each : events) {
-            suspects_.insert(std::move(each.key));
+    std::vector<kv::event> events;
+    if (phase_ == phase::following) {
+        events = cursor_.take();
+    } else {
+        // Under steady writes, a step for each part could fall behind the history, and so restart the scan for ever.
+        while (cursor_.has_changes()) {
+            for (kv::event& each : cursor_.take()) {
+                suspects_.insert(std::move(each.key));
+            }
         }
         if (scan_from_) {
             scan();
         }
-        const bool is_complete = !scan_from_ && !cursor_.has_changes();
+        const bool is_complete = !scan_from_;
         events = is_complete || phase_ == phase::loading ? take_differences() : std::vector<kv::event>();
         if (is_complete) {
             phase_ = phase_ == phase::loading ? phase::announcing : phase::following;
