@@ -70,6 +70,14 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_never_had_the_data_opens_no_empty_view) {
                errc::unavailable);
 }
 
+BOOST_AUTO_TEST_CASE(the_nodes_own_thread_cannot_open_a_view) {
+    kv_thread here;
+    const auto open = [&](node&) {
+        return error_of([&] { return here.thread.view_of(*here.store, "key"); });
+    };
+    BOOST_TEST(here.thread.call(open).get() == errc::invalid_request);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

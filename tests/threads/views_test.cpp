@@ -418,6 +418,29 @@ BOOST_AUTO_TEST_CASE(a_huge_object_is_copied_in_slices_while_it_changes) {
     BOOST_TEST(one.call([&](node& self) { return *self.open<tracked_map>("huge") == *last; }).get());
 }
 
+BOOST_AUTO_TEST_CASE(a_huge_object_under_a_prefix_is_copied_in_slices_while_it_changes) {
+    constexpr int keys = 20'000;
+    node_thread one(options_of(1), quiet());
+    const auto fill = [](auto all) {
+        for (int key = 0; key <= keys; ++key) {
+            all.put(key, 0);
+        }
+    };
+    BOOST_TEST((one.update<tracked_map>("huge", fill) && one.flush()));
+    std::atomic<bool> is_over = false;
+    std::future<int> most_copies = one.call([&](node& self) { return churn(&self, keys, &is_over); });
+    const prefix_view<tracked_map> seen = one.view_of_prefix<tracked_map>("hu");
+    const pinned_objects<tracked_map> first = seen.read();
+    is_over = true;
+    BOOST_TEST(most_copies.get() < keys / 4);
+    const int turns = first.get("huge").find(0)->number;
+    BOOST_TEST(first.get("huge").size() == static_cast<std::size_t>(keys + 1 - turns));
+    BOOST_TEST(one.flush().is_ok());
+    const pinned_objects<tracked_map> last = seen.read();
+    BOOST_TEST(
+        one.call([&](node& self) { return *self.open<tracked_map>("huge") == last.get("huge"); }).get());
+}
+
 BOOST_AUTO_TEST_CASE(a_viewed_counter_takes_at_most_400_bytes_even_beside_a_pin) {
     constexpr std::size_t keys = 10'000;
     node_thread one(options_of(1), quiet());

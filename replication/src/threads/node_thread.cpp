@@ -63,6 +63,7 @@ table_view<std::string> node_thread::view_of_prefix(const raft::kv& store, std::
 
 std::shared_ptr<const detail::view_state>
 node_thread::open_kv_view(const raft::kv& store, std::string key, bool is_prefix, net::nanoseconds timeout) {
+    host_->expect_other_thread("opening a view");
     // The subscription would wait without a limit.
     call([&](node&) { return store.get(key, consistency_level::local, timeout); }).get().throw_if_failed();
     return open_view([store, key = std::move(key), is_prefix](node&, change_feed&, detail::view_sink& sink) {

@@ -33,6 +33,8 @@ void take_step(publisher::target& view, publisher::step next) noexcept try {
         // This drops the patches that are not shown yet, so barriers must wait for the new copy.
         view.is_broken = view.is_open;
         view.begin(std::move(*first));
+    } else if (const auto* const failure = std::get_if<std::exception_ptr>(&next)) {
+        std::rethrow_exception(*failure);
     } else if (std::holds_alternative<publisher::closure>(next)) {
         // Trimming can now free all copies, so that it does not matter which thread drops the last reference.
         view.abandon();

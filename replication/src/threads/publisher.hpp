@@ -39,8 +39,9 @@ public:
     /// The last step of a view, whose readers are gone.
     struct closure {};
 
-    /// A call of view_sink, or the closure.
-    using step = std::variant<std::unique_ptr<view_copy>, shared_patch, completion, closure>;
+    /// A call of view_sink, the closure, or the failure of a view that has not opened.
+    using step =
+        std::variant<std::unique_ptr<view_copy>, shared_patch, completion, closure, std::exception_ptr>;
 
     struct target : published_view {
         using published_view::published_view;

@@ -41,6 +41,8 @@ public:
     void wait_until_caught_up();
     void stop();
     void request_stop() noexcept;
+    /// Throws on the node's thread and in a forked child, where a wait for the node would never end.
+    void expect_other_thread(std::string_view action) const;
     /// A refused call is also answered.
     result<> submit(std::unique_ptr<call_job> call);
     result<> submit(std::unique_ptr<write_job> write);
@@ -75,8 +77,6 @@ private:
     void signal() noexcept;
     /// Returns false after the timeout.
     [[nodiscard]] bool wait_for_views(net::nanoseconds timeout);
-    /// Throws on the node's thread and in a forked child, where a wait for the node would never end.
-    void expect_other_thread(std::string_view action) const;
 
     /// True in a forked child. It must not touch the rest of the host: the parent's threads may have held its locks.
     [[nodiscard]] bool is_forked() const noexcept { return !domain_->mark.is_set(); }

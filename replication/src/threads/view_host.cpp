@@ -36,10 +36,7 @@ private:
         }
         if (const stored_object* const object =
                 node_access::objects(node_).find_object(*request_.type, request_.key)) {
-            const std::unique_ptr<unpacked_object> slice = object->slice(cursor_);
-            crdt::byte_writer encoded(crdt::large_strings::shared);
-            slice->write_state(encoded);
-            cursor_.adapt(encoded.size());
+            const std::unique_ptr<unpacked_object> slice = next_slice(*object, cursor_);
             sink_.add(std::make_shared<object_patch>(
                 object_patch{request_.key, request_.snapshot(*slice), false, {}, 0, 0}));
         } else {
@@ -117,7 +114,7 @@ public:
 
     void complete() override {
         if (!is_paused_) {
-            is_complete_ = true;
+            has_opened_ = is_complete_ = true;
             queue(publisher::completion());
             least_backlog_ = view_->backlog;
             set_restarting(false);
@@ -130,6 +127,10 @@ public:
             view_->backlog -= std::exchange(host_.outgoing_.parts[part_].steps, {}).size();
         }
         is_paused_ = true;
+        if (const std::exception_ptr failure = std::current_exception(); failure != nullptr && !has_opened_) {
+            // The failure may repeat for ever, so it goes to the thread that waits for the view.
+            queue(failure);
+        }
         set_restarting(true);
         host_.loop_.log(net::log_level::warning, threads_component, "view_restarts",
                         "a view shows an outdated state until it has been copied anew: " + reason);
@@ -199,6 +200,7 @@ private:
     std::uint64_t round_ = 0;
     /// The minimum since complete(). The limit applies on top of it, or else a large view could restart without end.
     std::size_t least_backlog_ = 0;
+    bool has_opened_ = false;
     bool is_complete_ = false;
     /// True from restart() until begin(), and until complete().
     bool is_paused_ = false;

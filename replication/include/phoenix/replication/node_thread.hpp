@@ -213,9 +213,12 @@ public:
                 const auto complete = [&sink] {
                     sink.complete();
                 };
-                return detail::follow(
-                    changes, typed<stored>(owner, {.key = prefix, .is_prefix = true, .on_loaded = complete}),
-                    [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+                return detail::follow(changes,
+                                      typed<stored>(owner, {.key = prefix,
+                                                            .is_prefix = true,
+                                                            .on_loaded = complete,
+                                                            .first = detail::first_state::sliced}),
+                                      [&sink](const detail::shared_patch& patch) { sink.add(patch); });
             }));
     }
 
@@ -247,7 +250,7 @@ public:
                                                          net::nanoseconds timeout = std::chrono::seconds(30));
 
     /// Views the visible entries of a presence room, under the keys "NODE:INCARNATION:ID". The view follows
-    /// presence::on_change(), and flush() does not wait for that. An entry that is not a T is logged, and left out.
+    /// presence::on_change(), entry by entry, and flush() does not wait for that. An entry that is not a T is logged, and left out.
     template <class T>
     [[nodiscard]] table_view<presence_entry<T>> view_of_presence(std::string room) {
         return table_view<presence_entry<T>>(

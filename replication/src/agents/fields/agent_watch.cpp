@@ -99,8 +99,8 @@ void agent_watch::follow_cells(std::size_t index) {
                                                 .key = field_slot::key_of(field.name, {}),
                                                 .is_prefix = true,
                                                 .wants_expiry = true,
-                                                .snapshot =
-                                                    space != nullptr ? &copy_no_cell : &copy_any_cell};
+                                                .snapshot = space != nullptr ? &copy_no_cell : &copy_any_cell,
+                                                .first = replication::detail::first_state::omitted};
     request.on_loaded = [weak = weak_from_this()] {
         if (const std::shared_ptr<agent_watch> watch = weak.lock()) {
             --watch->loading_;

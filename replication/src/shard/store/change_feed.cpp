@@ -11,6 +11,8 @@ namespace {
 // Bounds for the work at the beginning of one round.
 constexpr std::size_t scan_steps_per_round = 4096;
 constexpr std::size_t copied_per_round = 256;
+/// An object counts as one more copy for each time that it has this size.
+constexpr std::size_t bytes_per_copy = 1024;
 constexpr std::size_t expiries_per_round = 512;
 
 constexpr std::uint32_t no_notification = std::numeric_limits<std::uint32_t>::max();
@@ -423,33 +425,76 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
             }
         }
     });
+    if (search->sliced) {
+        return continue_slices(search);
+    }
     const detail::follow_request& request = search->request;
     // If this step throws, the next round repeats it.
     prefix_walk cursor = search->known;
+    decltype(scan::sliced) sliced;
     std::vector<notification> found;
-    for (std::size_t budget = scan_steps_per_round; found.size() < copied_per_round;) {
+    for (std::size_t budget = scan_steps_per_round, copied = 0; copied < copied_per_round && !sliced;) {
         const stored_object* const object = cursor.next(objects_->table(), budget);
         if (object == nullptr) {
             break;
         }
         if (request.type == nullptr) {
             track_deadline(*object, search->began);
-        } else {
-            objects_->set_watched(object->index(), true);
-            const std::uint64_t now = time_for(*object);
-            auto patch = std::make_shared<detail::object_patch>(detail::object_patch{
-                std::string(object->key()), request.snapshot(*object), true, {}, now, now});
-            found.push_back({.type = request.type,
-                             .key = crdt::short_string(object->key()),
-                             .index = object->index(),
-                             .time = now,
-                             .patch = std::move(patch),
-                             .only_for = search});
+            continue;
         }
+        objects_->set_watched(object->index(), true);
+        std::unique_ptr<object_delta> state;
+        if (request.first == detail::first_state::sliced && object->is_large(crdt::slice_purpose::transfer)) {
+            sliced.emplace(object->key(), crdt::slice_cursor(crdt::slice_purpose::transfer));
+            state = request.type->create_delta();
+        } else if (request.first != detail::first_state::omitted) {
+            state = request.snapshot(*object);
+            copied += object->heap_bytes({}) / bytes_per_copy;
+        }
+        found.push_back(first_patch(search, *object, std::move(state), true));
+        ++copied;
     }
     // The copies come last, since the round may erase an earlier object with the same key.
     due_.insert(due_.begin(), std::move_iterator(found.rbegin()), std::move_iterator(found.rend()));
     search->advanced = std::move(cursor);
+    search->sliced = std::move(sliced);
+}
+
+void change_feed::continue_slices(const std::shared_ptr<scan>& search) {
+    // The walk has passed the object, so the follower also gets its changes. Both may be joined in any order.
+    const stored_object* const object = objects_->find_object(*search->request.type, search->sliced->first);
+    crdt::slice_cursor cursor = search->sliced->second;
+    if (object != nullptr) {
+        due_.insert(due_.begin(),
+                    first_patch(search, *object,
+                                search->request.snapshot(*detail::next_slice(*object, cursor)), false));
+    }
+    if (object == nullptr || cursor.is_done) {
+        search->sliced.reset();
+    } else {
+        search->sliced->second = std::move(cursor);
+    }
+}
+
+change_feed::notification change_feed::first_patch(const std::shared_ptr<scan>& search,
+                                                   const stored_object& object,
+                                                   std::unique_ptr<object_delta> state, bool is_replacement) {
+    const std::uint64_t now = time_for(object);
+    return {.type = &object.type(),
+            .key = crdt::short_string(object.key()),
+            .index = object.index(),
+            .time = now,
+            .patch = std::make_shared<detail::object_patch>(detail::object_patch{
+                std::string(object.key()), std::move(state), is_replacement, {}, now, now}),
+            .only_for = search};
+}
+
+std::unique_ptr<unpacked_object> detail::next_slice(const stored_object& object, crdt::slice_cursor& cursor) {
+    std::unique_ptr<unpacked_object> slice = object.slice(cursor);
+    crdt::byte_writer encoded(crdt::large_strings::shared);
+    slice->write_state(encoded);
+    cursor.adapt(encoded.size());
+    return slice;
 }
 
 void change_feed::notify(const notification& next, const error_handler& failed) {

@@ -38,6 +38,14 @@
 
 namespace phoenix::replication {
 
+namespace detail {
+
+/// Returns the next slice of an object, and adapts the cursor to its size.
+[[nodiscard]] std::unique_ptr<unpacked_object> next_slice(const stored_object& object,
+                                                          crdt::slice_cursor& cursor);
+
+} // namespace detail
+
 class change_feed final : private change_observer, private erasure_observer, private store_watcher {
 public:
     using error_handler = callback_list<change>::error_handler;
@@ -104,6 +112,8 @@ private:
         detail::follow_request request = {};
         /// The cluster time of the subscription.
         std::uint64_t began = 0;
+        /// The key of a large object whose slices come before the walk goes on, and the position of the next slice.
+        std::optional<std::pair<std::string, crdt::slice_cursor>> sliced = {};
     };
 
     /// Consecutive changes of one object. The object may be erased before they are delivered.
@@ -176,6 +186,10 @@ private:
     // --- Delivery.
     void begin_round();
     void continue_scan(const std::shared_ptr<scan>& search);
+    /// Queues the next slice of scan::sliced.
+    void continue_slices(const std::shared_ptr<scan>& search);
+    [[nodiscard]] notification first_patch(const std::shared_ptr<scan>& search, const stored_object& object,
+                                           std::unique_ptr<object_delta> state, bool is_replacement);
     void notify(const notification& next, const error_handler& failed);
     void end_round(const error_handler& failed);
 

@@ -64,6 +64,15 @@ struct object_patch {
 using shared_patch = std::shared_ptr<const object_patch>;
 using patch_callback = std::function<void(const shared_patch&)>;
 
+/// The way in which a follower of a prefix gets the present objects.
+enum class first_state : std::uint8_t {
+    whole,
+    /// A large collection comes in slices, over several rounds. They make a state only once `on_loaded` is called.
+    sliced,
+    /// The patches only name the objects.
+    omitted,
+};
+
 struct follow_request {
     const object_type* type = nullptr;
     std::string key = {};
@@ -77,6 +86,7 @@ struct follow_request {
     std::function<void()> on_loaded = {};
     /// Finds the objects under the prefix by examining all objects, so that their keys need not be kept in order.
     bool examines_all = false;
+    first_state first = first_state::whole;
 };
 
 // These two call change_feed, whose header is not installed.
