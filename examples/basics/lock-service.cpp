@@ -8,6 +8,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include <iostream>
 

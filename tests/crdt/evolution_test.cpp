@@ -6,8 +6,10 @@
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/encoded.hpp>
+#include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>

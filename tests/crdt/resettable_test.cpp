@@ -1,6 +1,7 @@
 // The adapter for lattices, and the log that is a value of a map.
 #include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/resettable.hpp>
 

@@ -22,6 +22,7 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_thread.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "summaries.hpp"
 

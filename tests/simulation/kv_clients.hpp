@@ -5,6 +5,8 @@
 // subscribers must see each change once and in order. A lock must never have two holders, and must starve nobody.
 #pragma once
 
+#include <phoenix/replication/raft/kv.hpp>
+
 #include "group_clients.hpp"
 #include "kv_ledger.hpp"
 

@@ -1,5 +1,7 @@
 #include "kv_ledger.hpp"
 
+#include <phoenix/replication/raft/kv.hpp>
+
 #include <algorithm>
 #include <iterator>
 

@@ -1,4 +1,6 @@
 // phoenix-sim: runs a scenario with a range of seeds. Prints the results, and commands that repeat failed runs.
+#include <phoenix/replication/raft/kv.hpp>
+
 #include "scenarios.hpp"
 
 int main(int count, char** arguments) {

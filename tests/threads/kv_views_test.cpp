@@ -1,4 +1,6 @@
 // Views of the keys of a raft::kv.
+#include <phoenix/replication/raft/kv.hpp>
+
 #include "lab.hpp"
 
 #include <optional>

@@ -7,6 +7,7 @@
 #include <phoenix/crdt/strings.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node_thread.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include <csignal>
 #include <iostream>
@@ -31,7 +32,7 @@ struct shared_state {
 };
 
 /// Removes the counters of deleted routes, until it is cancelled.
-static net::task<> sweep(shared_state& state) {
+static net::task<> sweep(shared_state& state, const raft::kv::held_lock& /*lock*/) {
     for (key_page page;;) {
         page = co_await state.here.list<counter>("hits:", page.next);
         for (const std::string& key : page.keys) {
@@ -46,9 +47,7 @@ static net::task<> sweep(shared_state& state) {
 }
 
 static net::task<> run_janitor(shared_state& state, std::string name) {
-    const auto work = [&state](const raft::kv::held_lock&) {
-        return sweep(state);
-    };
+    const auto work = std::bind_front(sweep, std::ref(state));
     for (;;) {
         const result<> term = co_await state.settings.with_lock("janitor", name, 3s, work);
         std::cerr << "no longer the janitor: " << to_string(term) << '\n';
@@ -107,9 +106,10 @@ int main(int argc, char** argv) try {
     options.bootstrap_expect = options.peers.size();
 
     std::optional<shared_state> state;
-    node_thread thread(options, {.before_run = [&](node& here) {
-                           state.emplace(here);
-                       }});
+    const auto open = [&state](node& here) {
+        state.emplace(here);
+    };
+    node_thread thread(options, {.before_run = open});
     thread.wait_until_caught_up();
     thread.spawn([&](node&) { return run_janitor(*state, argv[1]); }).throw_if_failed();
 

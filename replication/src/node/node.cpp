@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
 #include "base/number_max.hpp"

@@ -7,6 +7,7 @@
 
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "node/backup/backup_catalog.hpp"
 #include "raft/group/raft_service.hpp"

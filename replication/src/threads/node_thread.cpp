@@ -1,5 +1,7 @@
 #include <phoenix/replication/node_thread.hpp>
 
+#include <phoenix/replication/raft/kv.hpp>
+
 #include "base/options_check.hpp"
 #include "threads/thread_host.hpp"
 

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "../persistence/whole_files.hpp"
 #include "state_lab.hpp"

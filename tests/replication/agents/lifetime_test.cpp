@@ -3,6 +3,7 @@
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
 #include "../event_log.hpp"

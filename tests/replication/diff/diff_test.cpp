@@ -1,4 +1,6 @@
 // Diffs of all built-in types, and the events of nodes. They share a file, since the types take long to compile.
+#include <phoenix/crdt/lww_register.hpp>
+
 #include "../../net/random_seed.hpp"
 #include "../../support/test_cluster.hpp"
 #include "editing_trace.hpp"

@@ -5,6 +5,8 @@ namespace phoenix::replication::testing::behaviour::results {
 
 namespace {
 
+using tally = replication::counter;
+
 struct old_grant {
     static constexpr bool is_memberwise = true;
 
@@ -21,20 +23,19 @@ struct new_grant {
 /// A quota of 3 for each key.
 struct quota_operations {
     keyspace& space;
-    keyspace_operation<counter, std::int64_t, bool> take =
-        space.define<counter, std::int64_t>("take", [](auto used, std::int64_t amount) {
+    keyspace_operation<tally, std::int64_t, bool> take =
+        space.define<tally, std::int64_t>("take", [](auto used, std::int64_t amount) {
             const bool is_granted = used->value() + amount <= 3;
             if (is_granted) {
                 used.increment(amount);
             }
             return is_granted;
         });
-    keyspace_operation<counter, std::int64_t, std::int64_t> count =
-        space.define_change<counter, std::int64_t>(
-            "count", [](counter& used, const crdt::replica_id& self, std::int64_t amount) {
-                const counter delta = used.increment(self, amount);
-                return std::pair(delta, used.value());
-            });
+    keyspace_operation<tally, std::int64_t, std::int64_t> count = space.define_change<tally, std::int64_t>(
+        "count", [](tally& used, const crdt::replica_id& self, std::int64_t amount) {
+            const tally delta = used.increment(self, amount);
+            return std::pair(delta, used.value());
+        });
     keyspace_operation<words, std::uint32_t, std::string> pad =
         space.define<words, std::uint32_t>("pad", [](auto all, std::uint32_t bytes) {
             all.add(std::to_string(bytes));
@@ -53,7 +54,7 @@ struct quota_lab : behaviour_lab {
         state_kind placed = placed_kind(false);
         placed.declare = [](test_node& added) {
             added.types.add<words>();
-            added.types.add<counter>();
+            added.types.add<tally>();
         };
         return placed;
     }
@@ -150,7 +151,7 @@ BOOST_AUTO_TEST_CASE(a_large_result_travels_in_pieces_and_a_larger_one_is_not_re
 
 BOOST_FIXTURE_TEST_CASE(a_result_may_gain_a_member_but_not_appear, quota_lab) {
     const auto define = [&](node_id id, const std::string& name, auto answer) {
-        return on.at(id).space.define<counter, bool>(name, [answer](auto, bool) { return answer(); });
+        return on.at(id).space.define<tally, bool>(name, [answer](auto, bool) { return answer(); });
     };
     const auto call = [&](auto operation) {
         return await(user, on.at(user).space.update(operation, key, true, consistency_level::local, 1s));

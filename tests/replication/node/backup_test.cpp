@@ -1,6 +1,7 @@
 // Backups of a running cluster, and restores into it and into a new one.
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/client.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"

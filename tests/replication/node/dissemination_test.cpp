@@ -1,4 +1,5 @@
 // Batches on long and slow links, and in large clusters: their copies, their staleness and their acks.
+#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/replication/testing.hpp>
 

@@ -1,5 +1,6 @@
 // Maps whose values merge, and lattices in a crdt::resettable, on a cluster.
 #include <phoenix/crdt/append_log.hpp>
+#include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/unstable.hpp>
 

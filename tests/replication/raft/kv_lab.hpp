@@ -1,6 +1,8 @@
 // Simulated nodes with a raft::kv, which saves a snapshot after 20 entries.
 #pragma once
 
+#include <phoenix/replication/raft/kv.hpp>
+
 #include "service_lab.hpp"
 
 #include <array>

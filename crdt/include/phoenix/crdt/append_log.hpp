@@ -30,15 +30,13 @@
 #include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
-#include <boost/smart_ptr/intrusive_ptr.hpp>
-#include <boost/smart_ptr/intrusive_ref_counter.hpp>
-
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
 #include <limits>
+#include <memory>
 #include <span>
 #include <utility>
 #include <vector>
@@ -87,12 +85,11 @@ template <class Key, class Value>
 class shared_chunks {
     using item = std::pair<Key, Value>;
 
-    /// Not in a std::shared_ptr, whose use_count() does not synchronize with the threads that have released a copy.
-    struct chunk : boost::intrusive_ref_counter<chunk> {
+    struct chunk {
         std::vector<item> items;
     };
 
-    using chunk_pointer = boost::intrusive_ptr<chunk>;
+    using chunk_pointer = std::shared_ptr<chunk>;
 
 public:
     struct iterator {
@@ -165,7 +162,7 @@ public:
         items.emplace(items.begin() + static_cast<std::ptrdiff_t>(at.offset), key, std::move(value));
         ++size_;
         if (items.size() >= 2 * chunk_size) {
-            chunk_pointer rest(new chunk);
+            auto rest = std::make_shared<chunk>();
             rest->items.assign(items.begin() + chunk_size, items.end());
             chunks_.insert(part + 1, std::move(rest));
             items.erase(items.begin() + chunk_size, items.end());
@@ -198,8 +195,11 @@ private:
     static constexpr std::size_t chunk_size = 128;
 
     [[nodiscard]] static std::vector<item>& unshare(chunk_pointer& part) {
-        if (part->use_count() > 1) {
-            part.reset(new chunk(*part));
+        if (part.use_count() > 1) {
+            part = std::make_shared<chunk>(*part);
+        } else {
+            // use_count() does not synchronize with the threads that have released their copies. A release does.
+            chunk_pointer(part).reset();
         }
         return part->items;
     }
@@ -207,7 +207,7 @@ private:
     void append(item added) {
         const std::size_t before = size();
         if (empty() || chunks_.back()->items.size() >= chunk_size) {
-            chunk_pointer part(new chunk);
+            auto part = std::make_shared<chunk>();
             part->items.push_back(std::move(added));
             chunks_.push_back(std::move(part));
         } else {

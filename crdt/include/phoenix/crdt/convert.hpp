@@ -18,8 +18,7 @@
 
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/extreme_register.hpp>
-#include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/register.hpp>
 
 #include <algorithm>
@@ -41,8 +40,12 @@ template <detail::dot_store Store>
 class boxed_store;
 template <map_key Element>
 class grow_set;
+template <ordered_value Value, class Better>
+class extreme_register;
 template <map_key Key, register_value Value, lww_bias Bias>
 class lww_map;
+template <register_value Value>
+class lww_register;
 template <std::semiregular Struct>
 class record;
 template <delta_crdt Lattice>

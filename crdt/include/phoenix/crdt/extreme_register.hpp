@@ -25,9 +25,6 @@
 
 namespace phoenix::crdt {
 
-template <class Value>
-concept ordered_value = std::copyable<Value> && std::totally_ordered<Value> && byte_value<Value>;
-
 /// `Better()(a, b)` returns true if `a` replaces `b`.
 template <ordered_value Value, class Better>
 class extreme_register {

@@ -42,9 +42,6 @@
 
 namespace phoenix::crdt {
 
-template <class Value>
-concept register_value = std::copyable<Value> && std::equality_comparable<Value> && byte_value<Value>;
-
 /// Identifies the write that a register holds, if any.
 struct lww_register_digest {
     struct write_mark {

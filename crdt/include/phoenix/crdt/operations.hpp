@@ -12,6 +12,7 @@
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -23,6 +24,12 @@
 #include <vector>
 
 namespace phoenix::crdt {
+
+template <class Value>
+concept register_value = std::copyable<Value> && std::equality_comparable<Value> && byte_value<Value>;
+
+template <class Value>
+concept ordered_value = std::copyable<Value> && std::totally_ordered<Value> && byte_value<Value>;
 
 struct counter_operations {
     struct increment {

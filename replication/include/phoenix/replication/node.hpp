@@ -44,7 +44,6 @@
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/raft/group.hpp>
-#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -80,6 +79,10 @@ namespace causal {
 class causal_service;
 class handler;
 } // namespace causal
+
+namespace raft {
+class kv;
+}
 
 namespace detail {
 struct client_access;
@@ -187,7 +190,8 @@ public:
     [[nodiscard]] raft::group open_group(const std::string& name,
                                          const std::shared_ptr<raft::state_machine>& machine);
 
-    /// Opens a Raft group that holds a map of strings. Like open_group(), but may be called again for the same name.
+    /// Opens a Raft group that holds a map of strings; include raft/kv.hpp for it. Like open_group(), but may be called
+    /// again for the same name.
     [[nodiscard]] raft::kv open_kv(const std::string& name);
 
     /// Opens a keyspace, before or during run(). It lives as long as the node. Open it on all members, with equal

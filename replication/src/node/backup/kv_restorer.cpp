@@ -2,6 +2,7 @@
 
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "node/backup/backup_catalog.hpp"
 #include "raft/kv/kv_machine.hpp"
