@@ -17,8 +17,12 @@ public:
 
     /// Changes the timeout, also for the current wait.
     void set_timeout(net::nanoseconds timeout) noexcept {
-        due_ += timeout - timeout_;
+        // The random part of a long timeout would otherwise delay the election long after the links have recovered.
+        const net::nanoseconds random_part =
+            random_part_ > timeout / 2 ? random_part_ % (timeout / 2) : random_part_;
+        due_ += timeout - timeout_ + random_part - random_part_;
         timeout_ = timeout;
+        random_part_ = random_part;
     }
 
     /// The length of a promise: the initial timeout. It is fixed, since the leader and the next process must know it.
@@ -36,12 +40,17 @@ public:
 
     /// Sets due() to a random time 1 to 1.5 timeouts from now. `is_patient` adds a quarter of a timeout.
     void restart(net::monotonic_time now, bool is_patient) noexcept {
-        due_ = draw(now, is_patient ? timeout_ + timeout_ / 4 : timeout_, timeout_ / 2);
+        const net::nanoseconds least = is_patient ? timeout_ + timeout_ / 4 : timeout_;
+        due_ = draw(now, least, timeout_ / 2);
+        random_part_ = due_ - net::later(now, least);
     }
 
     /// Brings due() forward to within half a timeout, because an attempt to elect a leader may have failed.
     void hurry(net::monotonic_time now) noexcept {
-        due_ = std::min(due_, draw(now, timeout_ / 8, timeout_ / 8 * 3));
+        if (const net::monotonic_time sooner = draw(now, timeout_ / 8, timeout_ / 8 * 3); sooner < due_) {
+            due_ = sooner;
+            random_part_ = {};
+        }
     }
 
     /// Postpones due() to allow for disks that take `write_time` to store a vote.
@@ -72,6 +81,8 @@ private:
     std::uint64_t random_;
     net::monotonic_time heard_at_;
     net::monotonic_time due_;
+    /// The part of the current wait that restart() has drawn.
+    net::nanoseconds random_part_{};
 };
 
 } // namespace phoenix::replication::raft
