@@ -183,7 +183,8 @@ BOOST_AUTO_TEST_CASE(endless_writes_and_restarts_leave_the_state_bounded) {
         offer(rising, here, sample<maximum>(time), time);
         offer(falling, here, sample<maximum>(1000 - time), time);
         offer(best, here, top_ten::of(std::to_string(time), static_cast<int>(time)), time);
-        BOOST_REQUIRE(writes_in(rising) <= 3 && writes_in(falling) == 1 && writes_in(best) <= 60);
+        // Three processes and their predecessors keep ten writes each, and a pass waits until the state has doubled.
+        BOOST_REQUIRE(writes_in(rising) <= 3 && writes_in(falling) == 1 && writes_in(best) <= 120);
         best.collect(best, here);
     }
     BOOST_TEST(encode(best).size() < 2000U);
