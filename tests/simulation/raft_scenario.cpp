@@ -106,9 +106,14 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     if (!nodes.run_until([&] { return nodes.is_bootstrapped(); }, 10s)) {
         return "the group was not bootstrapped 10 s after all links worked again";
     }
-    // The faults may have lengthened the timeouts, and new links have not measured their round trips yet.
-    const net::nanoseconds timeout = std::max(nodes.election_timeout(), 4 * shape.round_trip);
-    if (!nodes.run_until([&] { return nodes.has_leader(); }, 3 * timeout)) {
+    // The faults may have lengthened the timeouts, and new links have not measured their round trips yet. The answer of a
+    // node that was paused can lengthen a timeout even now.
+    net::nanoseconds timeout = 4 * shape.round_trip;
+    const auto is_decided = [&, began = nodes.world().elapsed()] {
+        timeout = std::max(timeout, nodes.election_timeout());
+        return nodes.has_leader() || nodes.world().elapsed() - began > 3 * timeout;
+    };
+    if (!nodes.run_until(is_decided, 60s) || !nodes.has_leader()) {
         return "no leader within three election timeouts after all links worked again";
     }
     const net::nanoseconds usual = shape.service.group.election_timeout + 5 * shape.round_trip;
