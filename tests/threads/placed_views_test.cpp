@@ -55,6 +55,35 @@ BOOST_AUTO_TEST_CASE(views_follow_an_object_on_its_replica_and_on_another_node) 
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_view_opens_with_all_slices_of_a_large_collection) {
+    using numbers = set<int>;
+    constexpr int count = 5000;
+    node_options options = options_of(1);
+    options.members = {1};
+    std::optional<keyspace_operation<numbers, int>> add_up_to;
+    keyspace* space = nullptr;
+    node_thread one(options, quiet({.before_run = [&](node& self) {
+                        space = &self.open_keyspace({.name = "sets", .shards = 2, .factor = 1});
+                        add_up_to = space->define<numbers, int>("add", [](auto all, int last) {
+                            for (int number = 1; number <= last; ++number) {
+                                all.add(number);
+                            }
+                        });
+                    }}));
+    const auto add = [&](int last) {
+        const auto write = [&](node&) {
+            return space->update(*add_up_to, "large", last, consistency_level::all, 1min);
+        };
+        one.call(write).get().throw_if_failed();
+    };
+    add(count);
+    const view<numbers> single = one.view_of<numbers>(*space, "large");
+    const prefix_view<numbers> all = one.view_of_prefix<numbers>(*space, "l");
+    BOOST_TEST((single->size() == count && all->get("large").size() == count));
+    add(count + 1);
+    BOOST_TEST(eventually([&] { return single->size() > count && all->get("large").size() > count; }));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

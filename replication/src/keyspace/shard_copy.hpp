@@ -108,7 +108,7 @@ private:
     member_list& list_ = placed_->list;
     member_exchange& exchange_ = placed_->exchange;
     replication::detail::shard& data_ = placed_->data;
-    watch_server watches_{space_.shared, data_};
+    watch_server watches_{space_.shared, data_, space_.options.shards};
     std::unique_ptr<shard_companion> companion_;
     /// No sweep begins before this time.
     net::monotonic_time next_sweep_{};

@@ -62,13 +62,16 @@ struct watch_client::subscriber {
         }
     }
 
+    /// True if the subscriber shows nothing before all shards have loaded. It then follows the feed only from then on.
+    [[nodiscard]] bool is_view() const noexcept { return request.first == first_state::sliced; }
+
     const std::shared_ptr<agenda> list;
     const replication::detail::follow_request request;
     const std::list<agenda::entry>::iterator position;
     /// At most one of these two is set.
     replication::detail::patch_callback on_patch;
     change_callback on_change;
-    /// The number of shards that have not loaded the topic. For a prefix, the feed's search counts as one more.
+    /// The number of shards that have not loaded the topic. For events of a prefix, the feed's search is one more.
     std::size_t awaited = 0;
     /// At the shards and at the feed.
     std::vector<subscription> sources;
@@ -169,7 +172,7 @@ private:
             }
         };
         added->awaited = entry.shards.end - entry.shards.first;
-        if (entry.topic.is_prefix && added->on_patch) {
+        if (entry.topic.is_prefix && added->on_patch && !added->is_view()) {
             // An unreachable shard does not hold up the events of the others.
             ++added->awaited;
             replication::detail::follow_request request = added->request;
@@ -186,6 +189,13 @@ private:
     }
 
     void finish_loading(const std::weak_ptr<subscriber>& weak) {
+        if (weak.lock()->is_view()) {
+            return subscribers_.changes().defer([this, weak] {
+                if (const auto alive = weak.lock()) {
+                    alive->sources.push_back(subscribers_.changes().follow(alive->request, alive->on_patch));
+                }
+            });
+        }
         // These are two calls, since the first may throw or end the subscription.
         subscribers_.changes().defer([this, weak] {
             if (const auto alive = weak.lock(); alive != nullptr && !alive->request.is_prefix) {

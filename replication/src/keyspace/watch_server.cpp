@@ -60,9 +60,12 @@ void watch_server::open(net::monotonic_time now, link_id link, const codec::keys
     }
     codec::limits bounds = shared_.node.shard.delta.frames;
     bounds.frame_bytes_max /= 2;
+    // A node loads a prefix from all shards at once. A change waits until the node has applied a frame of each.
+    constexpr std::size_t loaded_by_all_shards = 2048;
+    const std::size_t loaded_max = std::max<std::size_t>(loaded_by_all_shards / shards_, 4);
     watchers_.erase(link);
-    watchers_.emplace(link, watcher{request.target, copy_stream(std::move(source), bounds), data_.self(),
-                                    causal_token::parse(request.token),
+    watchers_.emplace(link, watcher{request.target, copy_stream(std::move(source), bounds, loaded_max),
+                                    data_.self(), causal_token::parse(request.token),
                                     net::later(now, shared_.options.load_timeout)});
 }
 

@@ -27,9 +27,9 @@ inline constexpr wire_method watch_method{"phoenix.keyspace.watch", 1U << 20};
 
 class watch_server {
 public:
-    /// Both arguments must outlive the server.
-    watch_server(const service_state& shared, replication::detail::shard& data) noexcept
-        : shared_(shared), data_(data) {}
+    /// `shared` and `data` must outlive the server. `shards` is the number of the keyspace's shards.
+    watch_server(const service_state& shared, replication::detail::shard& data, std::uint32_t shards) noexcept
+        : shared_(shared), data_(data), shards_(shards) {}
 
     /// Answers the caller's previous poll, and keeps this one for serve(). Throws if the request is malformed.
     void accept(net::monotonic_time now, const rpc_call& call, const codec::keyspace_request& request);
@@ -70,6 +70,7 @@ private:
 
     const service_state& shared_;
     replication::detail::shard& data_;
+    const std::uint32_t shards_;
     /// The streams own their source, so an unwatched shard has none.
     std::weak_ptr<copy_source> source_;
     std::map<link_id, watcher> watchers_;

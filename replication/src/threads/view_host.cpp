@@ -10,65 +10,22 @@
 
 namespace phoenix::replication::detail {
 
-namespace {
-
-/// Feeds a sink with the slices of an object, beside its patches. Joining both in any order gives the object's state.
-class slice_feed : public std::enable_shared_from_this<slice_feed> {
-public:
-    slice_feed(node& owner, change_feed& changes, view_sink& sink, follow_request request,
-               subscription patches)
-        : node_(owner), changes_(changes), sink_(sink), request_(std::move(request)),
-          patches_(std::move(patches)) {}
-
-    void schedule() {
-        changes_.defer([weak = weak_from_this()] {
-            if (const std::shared_ptr<slice_feed> alive = weak.lock()) {
-                alive->advance();
-            }
-        });
-    }
-
-private:
-    void advance() try {
-        // The last slice may have been ahead of its round. Only the next round leads to a state that the node has had.
-        if (cursor_.is_done) {
-            return sink_.complete();
-        }
-        if (const stored_object* const object =
-                node_access::objects(node_).find_object(*request_.type, request_.key)) {
-            const std::unique_ptr<unpacked_object> slice = next_slice(*object, cursor_);
-            sink_.add(std::make_shared<object_patch>(
-                object_patch{request_.key, request_.snapshot(*slice), false, {}, 0, 0}));
-        } else {
-            cursor_.is_done = true;
-        }
-        schedule();
-    } catch (...) {
-
-        sink_.restart(net::message_of(std::current_exception()));
-    }
-
-    node& node_;
-    change_feed& changes_;
-    view_sink& sink_;
-    const follow_request request_;
-    const subscription patches_;
-    crdt::slice_cursor cursor_{crdt::slice_purpose::transfer};
-};
-
-} // namespace
-
 subscription feed_object(node& owner, change_feed& changes, view_sink& sink, follow_request request) {
-    subscription patches = changes.follow(request, [&sink](const shared_patch& patch) { sink.add(patch); });
+    const auto add = [&sink](const shared_patch& patch) {
+        sink.add(patch);
+    };
     const stored_object* const object = node_access::objects(owner).find_object(*request.type, request.key);
     if (object != nullptr && object->is_large(crdt::slice_purpose::transfer)) {
-        const auto slices =
-            std::make_shared<slice_feed>(owner, changes, sink, std::move(request), std::move(patches));
-        slices->schedule();
-        return subscription(slices);
+        request.first = first_state::sliced;
+        request.on_loaded = [&sink] {
+            sink.complete();
+        };
+        return changes.follow(std::move(request), add);
     }
+    // The copy is made here, so that its exception reaches the thread that opens the view.
+    subscription patches = changes.follow(request, add);
     if (object != nullptr) {
-        sink.add(std::make_shared<object_patch>(
+        add(std::make_shared<object_patch>(
             object_patch{request.key, request.snapshot(*object), true, {}, 0, 0}));
     }
     sink.complete();

@@ -17,6 +17,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
 #include <deque>
 #include <functional>
@@ -89,8 +90,8 @@ struct client_lab : test_cluster {
 /// A store and a client's copy of it, without a network.
 struct stream_lab {
     explicit stream_lab(std::size_t history_bytes, bool whole_states = false)
-        : stream(std::make_shared<copy_source>(objects, history_bytes), {.frame_bytes_max = 1024},
-                 types.ids(), whole_states) {}
+        : source(std::make_shared<copy_source>(objects, history_bytes)),
+          stream(source, {.frame_bytes_max = 1024}, types.ids(), whole_states) {}
 
     /// Delivers at most this many frames.
     void deliver(std::size_t count = 100'000) {
@@ -129,11 +130,54 @@ struct stream_lab {
     static constexpr std::size_t window = 4096;
     const type_registry types = client_types();
     object_store objects{types, {1, 1}};
+    const std::shared_ptr<copy_source> source;
     copy_stream stream;
     client_copy copy{types, {}};
     std::uint64_t frames = 0;
     std::ptrdiff_t deltas = 0;
     std::ptrdiff_t commits = 0;
+};
+
+/// A stream of selected topics beside that of the lab, and its copy.
+struct topic_lab : stream_lab {
+    topic_lab() : stream_lab(1'000'000) {}
+
+    /// Delivers at most this many frames.
+    void deliver_topics(std::size_t count = 100'000) {
+        for (topics.request(objects.changes()); count > 0 && topics.can_send(1'000'000); --count) {
+            if (const auto frame = topics.next(1'000'000)) {
+                auto message = codec::decode<codec::client_objects>(frame->payload(), {});
+                largest_frame = std::max(largest_frame, message.entries.size());
+                reader.assemble(message);
+                for (const codec::copy_entry& entry : message.entries) {
+                    largest_state = std::max(largest_state, entry.state.size());
+                    reader.take(watched, entry);
+                }
+                topics.acknowledge(++topic_frames);
+            }
+        }
+    }
+
+    void fill(const std::string& key) {
+        objects.edit<words>(key, [](auto set) {
+            for (std::size_t word = 0; word <= crdt::unsliced_entries_max + 50; ++word) {
+                set.add(std::to_string(word));
+            }
+        });
+        close_batch();
+    }
+
+    [[nodiscard]] bool has_current(const std::string& key) const {
+        return watched.read<words>(key).live() == objects.read<words>(key).live();
+    }
+
+    const std::uint64_t type = types.at<words>().id();
+    copy_stream topics{source, {}, 4};
+    object_store watched{types, {2, 1}};
+    copy_reader reader;
+    std::uint64_t topic_frames = 0;
+    std::size_t largest_frame = 0;
+    std::size_t largest_state = 0;
 };
 
 /// Counts two visits, one after the other. The second write waits for five seconds.
@@ -185,9 +229,67 @@ BOOST_AUTO_TEST_CASE(a_stream_of_some_prefixes_does_not_examine_the_other_object
     topics.insert({type, "7", false});
     BOOST_TEST(steps_of(copy_stream(source, {}, types.ids(), false, topics), 123) > 10);
     BOOST_TEST(steps_of(copy_stream(source, {}, types.ids(), false, topics), 123) == 1);
-    copy_stream of_replica(source, {});
+    copy_stream of_replica(source, {}, 512);
     of_replica.select({type, "299", true});
     BOOST_TEST(steps_of(std::move(of_replica), 11) == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_large_topic_holds_up_no_changes_and_comes_in_small_parts, topic_lab) {
+    topics.select({type, "flag", false});
+    deliver_topics();
+    fill("many:large");
+    for (int number = 0; number < 100; ++number) {
+        put("many:small " + std::to_string(number), "tea");
+    }
+    deliver_topics();
+    topics.select({type, "many:", true});
+    for (int round = 0; !topics.covers(objects.changes()); ++round) {
+        put("flag", std::to_string(round));
+        put("many:large", "new " + std::to_string(round));
+        close_batch();
+        deliver_topics(1);
+        BOOST_REQUIRE((has_current("flag") && round < 100));
+    }
+    BOOST_TEST((has_current("many:large") && has_current("many:small 99")));
+    BOOST_TEST(largest_frame <= 6U);
+    BOOST_TEST(largest_state < crdt::encode(objects.read<words>("many:large")).size() / 2);
+}
+
+BOOST_AUTO_TEST_CASE(selected_objects_equal_the_store_after_any_schedule) {
+    const std::array<std::string, 4> keys{"a0", "a1", "b0", "b1"};
+    for (std::uint64_t seed = 0; seed < 6; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        std::mt19937_64 random(seed);
+        topic_lab lab;
+        lab.fill("a1");
+        lab.fill("b0");
+        // An earlier stream has left this copy, to which no delta of the present one applies.
+        lab.watched.join(lab.type, "b1", crdt::encode(words().add({3, 1}, "stale")));
+        lab.put("b1", std::string(2000, 'x'));
+        lab.topics.select({lab.type, "a", true});
+        for (std::uint64_t step = 1; step <= 60; ++step) {
+            const std::string& key = keys.at(random() % keys.size());
+            if (const std::uint64_t choice = random() % 100; choice < 30) {
+                lab.put(key, std::to_string(step));
+            } else if (choice < 35) {
+                lab.objects.join_state(lab.type, key, crdt::encode(words().add({2, step}, "theirs")));
+            } else if (choice < 39) {
+                lab.objects.edit<words>(key, [](auto set) { set.clear(); });
+            } else if (choice < 42) {
+                lab.erase(key);
+            } else if (choice < 55) {
+                lab.close_batch();
+            } else if (choice < 62) {
+                lab.topics.select({lab.type, key, false});
+            } else {
+                lab.deliver_topics(1);
+            }
+        }
+        lab.topics.select({lab.type, "b", true});
+        lab.put("b1", "last");
+        lab.deliver_topics();
+        BOOST_TEST(std::ranges::all_of(keys, [&](const std::string& key) { return lab.has_current(key); }));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_copy_equals_the_store_after_any_schedule) {

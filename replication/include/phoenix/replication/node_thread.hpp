@@ -368,6 +368,7 @@ private:
         call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
         return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
             detail::follow_request request = typed<stored_type<T>>(owner, topic);
+            request.first = detail::first_state::sliced;
             request.on_loaded = [&sink] {
                 sink.complete();
             };

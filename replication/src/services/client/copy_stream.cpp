@@ -22,10 +22,11 @@ copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limit
     : source_(std::move(source)), types_(std::move(types)), bounds_(bounds), whole_states_(whole_states),
       next_erasure_(source_->erasures_end()), selected_(std::move(selected)) {}
 
-copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds)
-    : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),
-      covered_(source_->objects().changes()), next_erasure_(source_->erasures_end()),
-      selected_(std::in_place) {}
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds,
+                         std::size_t loaded_max)
+    : source_(std::move(source)), bounds_(bounds), whole_states_(false), has_topics_(true),
+      loaded_max_(loaded_max), is_complete_(true), covered_(source_->objects().changes()),
+      next_erasure_(source_->erasures_end()), selected_(std::in_place) {}
 
 void copy_stream::select(copy_topic topic) {
     is_frame_due_ = true;
@@ -35,6 +36,7 @@ void copy_stream::select(copy_topic topic) {
         }
         topic.type = type->id();
         selected_.value().insert(topic);
+        loading_.insert(topic);
         unsent_topics_.push_back(std::move(topic));
     }
 }
@@ -43,36 +45,52 @@ void copy_stream::deselect(copy_topic topic) {
     if (const object_type* const type = source_->objects().types().find(topic.type)) {
         topic.type = type->id();
         selected_.value().erase(topic);
+        loading_.erase(topic);
     }
 }
 
 const stored_object* copy_stream::next_in(const copy_topic& topic, std::size_t& budget) {
     const object_store& objects = source_->objects();
     const object_type& type = *objects.types().find(topic.type);
-    const bool has_begun = search_.has_value();
-    if (!has_begun) {
-        search_ = prefix_walk::in_any_order(type, topic.key);
+    if (!search_) {
+        search_ = topic.is_prefix ? prefix_walk::in_any_order(type, topic.key)
+                                  : prefix_walk::single(type, topic.key);
     }
-    const stored_object* const object = topic.is_prefix ? search_->next(objects.table(), budget)
-                                        : has_begun     ? nullptr
-                                                        : objects.find_object(type, topic.key);
-    if (topic.is_prefix ? search_->is_done() : object == nullptr) {
+    const stored_object* const object = search_->next(objects.table(), budget);
+    if (search_->is_done()) {
         search_.reset();
     }
     return object;
 }
 
 void copy_stream::step_in_topic(std::size_t& budget) {
-    const stored_object* const object = next_in(unsent_topics_.front(), budget);
-    // A topic stays in the queue until the step after its last object, when that object has been sent.
-    if (!search_) {
-        unsent_topics_.pop_front();
-        is_frame_due_ = true;
+    if (sliced_) {
+        // The object exists, since a pass would have seen its removal, or else step() its erasure.
+        const stored_object& object = *source_->objects().find_object(*sliced_->type, sliced_->key);
+        return visit_slice(object, version_of(object.type(), object.key()));
     }
-    if (object == nullptr) {
+    const stored_object* object = nullptr;
+    if (unsent_topics_.empty()) {
+        object = source_->objects().table().find_at(postponed_.extract(postponed_.begin()).value());
+    } else {
+        object = next_in(unsent_topics_.front(), budget);
+        // A topic stays in the queue until the step after its last object, when that object has been sent.
+        if (!search_) {
+            unsent_topics_.pop_front();
+            is_frame_due_ = true;
+        }
+        if (unsent_topics_.empty()) {
+            loading_ = {};
+        }
+    }
+    const std::uint64_t version = object != nullptr ? version_of(object->type(), object->key()) : 0;
+    if (version == 0) {
         return;
     }
-    if (const std::uint64_t version = version_of(object->type(), object->key()); version != 0) {
+    postponed_.erase(object->index());
+    if (object->is_large(crdt::slice_purpose::transfer) && !object->is_removed()) {
+        visit_slice(*object, version);
+    } else {
         entry_ = unsent_entry{codec::copy_action::erase, version, std::string(object->key())};
         if (crdt::byte_writer content; !object->is_removed() || object->write_content(content)) {
             entry_->state = source_->state_of(*object, version);
@@ -83,7 +101,7 @@ void copy_stream::step_in_topic(std::size_t& budget) {
 
 std::uint64_t copy_stream::version_of(const object_type& type, std::string_view key) const {
     // A series of slices is completed even if its object is no longer selected.
-    if (selected_ && !sliced_ && !selected_->covers(type.id(), key)) {
+    if (selected_ && !is_sliced(type, key) && !selected_->covers(type.id(), key)) {
         return 0;
     }
     for (const std::uint64_t id : {type.id(), type.previous_id()}) {
@@ -94,21 +112,30 @@ std::uint64_t copy_stream::version_of(const object_type& type, std::string_view 
     return 0;
 }
 
-void copy_stream::step(const admission& admit, std::size_t& budget) {
+bool copy_stream::step(const admission& admit, std::size_t& budget) {
     // Erasures go first, since an object with the same key may have been created since.
     if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
-        if (sliced_ && sliced_->type == erased->type && sliced_->key == erased->key) {
-            sliced_.reset();
-        }
+        const bool ends_slices = is_sliced(*erased->type, erased->key);
         if (const std::uint64_t version = version_of(*erased->type, erased->key);
-            version != 0 && erased->changed > covered_) {
+            version != 0 && (erased->changed > covered_ || ends_slices)) {
             entry_ = unsent_entry{codec::copy_action::erase, version, erased->key};
         }
-        return;
+        if (ends_slices) {
+            sliced_.reset();
+        }
+        return false;
     }
-    if (!unsent_topics_.empty() && !sliced_) {
-        return step_in_topic(budget);
+    // Topics and changes take turns, so that a large prefix does not hold up the objects that the client has.
+    is_topics_turn_ = budget > 0 && is_loading() && (!is_topics_turn_ || (!pass_ && covered_ >= wanted_));
+    if (is_topics_turn_) {
+        step_in_topic(budget);
+    } else {
+        step_in_pass(admit, budget);
     }
+    return is_topics_turn_ && entry_;
+}
+
+void copy_stream::step_in_pass(const admission& admit, std::size_t& budget) {
     if (!pass_) {
         pass_ = pass{source_->objects().changes(), source_->objects().indices(),
                      source_->changed_since(covered_)};
@@ -143,7 +170,7 @@ void copy_stream::step(const admission& admit, std::size_t& budget) {
             sliced_.reset();
             sliced_after_.erase(index);
             unsliced_ = index;
-        } else if (sliced_) {
+        } else if (sliced_ && !has_topics_) {
             --pass_->position;
         } else {
             unsliced_ = no_index;
@@ -167,34 +194,53 @@ void copy_stream::visit(const stored_object& object) {
     if (version == 0) {
         return;
     }
+    const bool has_slices = is_sliced(object.type(), object.key());
+    const bool is_postponed = has_topics_ && (has_slices || postponed_.contains(object.index()));
+    if (is_postponed && !object.is_removed()) {
+        return; // the end of its slices brings all changes
+    }
     const auto needs_slices = [&] {
         return !whole_states_ && object.index() != unsliced_ &&
                object.is_large(crdt::slice_purpose::transfer);
     };
-    if (sliced_ && sliced_->cursor.is_done) {
-        return commit_slices(object, version);
-    }
-    if (sliced_ || (!is_complete_ && needs_slices())) {
+    if (is_postponed) {
+        // The removal cannot wait, since an erasure is not sent once a pass has covered the object's last change.
+        if (has_slices) {
+            sliced_.reset();
+        }
+        postponed_.erase(object.index());
+    } else if (has_slices || (!is_complete_ && needs_slices())) {
         return visit_slice(object, version);
     }
     const auto sliced = sliced_after_.extract(object.index());
     const std::uint64_t known = sliced && is_complete_ ? std::max(covered_, sliced.mapped()) : covered_;
+    // The client may not have an object of an unfinished topic yet, or may have it from an earlier stream.
+    const bool is_of_new_topic = loading_.covers(object.type().id(), object.key());
+    const bool takes_delta = !whole_states_ && !is_postponed && (!is_of_new_topic || sliced);
     std::string key(object.key());
     if (crdt::byte_writer content; object.is_removed() && !object.write_content(content)) {
         if (is_complete_) {
             entry_ = unsent_entry{erase, version, std::move(key)};
         }
-    } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, known, version)) {
+    } else if (auto delta = takes_delta ? source_->delta_since(object, known, version) : nullptr) {
         entry_ = unsent_entry{join, version, std::move(key), std::move(delta)};
-    } else if (needs_slices()) {
-        visit_slice(object, version);
-    } else {
+        if (is_of_new_topic) {
+            sliced_after_[object.index()] = object.changed();
+        }
+    } else if (!needs_slices() || (has_topics_ && object.is_removed())) {
         entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+    } else if (has_topics_) {
+        postponed_.insert(object.index());
+    } else {
+        visit_slice(object, version);
     }
 }
 
 void copy_stream::visit_slice(const stored_object& object, std::uint64_t version) {
     using enum codec::copy_action;
+    if (sliced_ && sliced_->cursor.is_done) {
+        return commit_slices(object, version);
+    }
     const codec::copy_action action = is_complete_ ? stage : sliced_ ? join : replace;
     if (!sliced_) {
         sliced_ = sliced_object{&object.type(), std::string(object.key())};
@@ -249,9 +295,13 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
     codec::client_objects message;
     std::size_t bytes = codec::client_objects::fixed_bytes;
     std::size_t budget = copy_steps_max;
-    for (std::size_t steps = 0; steps < steps_max && budget > 0 && bytes < target && has_work(); ++steps) {
-        if (!entry_) {
-            step(admit, budget);
+    std::size_t loaded = 0;
+    const auto can_go_on = [&] {
+        return has_work() && (budget > 0 || (has_topics_ && (pass_ || covered_ < wanted_)));
+    };
+    for (std::size_t steps = 0; steps < steps_max && bytes < target && can_go_on(); ++steps) {
+        if (!entry_ && step(admit, budget) && ++loaded == loaded_max_) {
+            budget = 0;
         }
         if (!entry_) {
             continue;

@@ -22,9 +22,11 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -39,11 +41,12 @@ public:
     copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds,
                 std::vector<std::uint64_t> types, bool whole_states, std::optional<topic_set> selected = {});
 
-    /// A stream of only those objects that select() names.
-    copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds);
+    /// A stream of only those objects that select() names. A frame has at most `loaded_max` of their first states.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds, std::size_t loaded_max);
 
     /// Sends the present objects of a topic, even if they were sent before, and then their changes. The frames are not
     /// `is_complete` until all of them are sent. The topic names a version of a type; an unknown type has no objects.
+    /// Changes of other objects do not wait for the topic.
     void select(copy_topic topic);
     void deselect(copy_topic topic);
 
@@ -60,7 +63,7 @@ public:
 
     /// True if the frames so far contain all changes up to this number.
     [[nodiscard]] bool covers(std::uint64_t changes) const noexcept {
-        return is_complete_ && unsent_topics_.empty() && covered_ >= changes;
+        return is_complete_ && !is_loading() && covered_ >= changes;
     }
 
     /// True if there is work, and fewer than `window` bytes are unacknowledged.
@@ -115,20 +118,33 @@ private:
     };
 
     [[nodiscard]] bool has_work() const noexcept {
-        return !is_paused_ && (entry_ || pass_ || !unsent_topics_.empty() || !covers(wanted_));
+        return !is_paused_ && (entry_ || pass_ || !covers(wanted_));
+    }
+
+    /// True if step_in_topic() has work.
+    [[nodiscard]] bool is_loading() const noexcept {
+        return !unsent_topics_.empty() || !postponed_.empty() || (has_topics_ && sliced_);
+    }
+
+    [[nodiscard]] bool is_sliced(const object_type& type, std::string_view key) const noexcept {
+        return sliced_ && sliced_->type == &type && sliced_->key == key;
     }
 
     /// Returns the id of the latest version that the client reads; 0 if it does not want the object.
     [[nodiscard]] std::uint64_t version_of(const object_type& type, std::string_view key) const;
     /// Returns the next object of a topic. Returns null if `budget` is spent, or at the end, where it resets `search_`.
     [[nodiscard]] const stored_object* next_in(const copy_topic& topic, std::size_t& budget);
-    /// Visits one object for the first of `unsent_topics_`, which may set `entry_`.
+    /// Visits one slice, one object of `unsent_topics_`, or one of `postponed_`, which may set `entry_`.
     void step_in_topic(std::size_t& budget);
-    /// Visits one erasure or object, which may set `entry_`. `budget` limits the search for the objects of topics.
-    void step(const admission& admit, std::size_t& budget);
+    /// Visits one object for the present pass, or for a new one, which may set `entry_`.
+    void step_in_pass(const admission& admit, std::size_t& budget);
+    /// Visits one erasure or object. `budget` limits the search for the objects of topics. Returns true if the step has
+    /// loaded an object of a topic.
+    bool step(const admission& admit, std::size_t& budget);
     /// Returns no_index at the end of the pass.
     [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
     void visit(const stored_object& object);
+    /// Makes the next entry of a series of slices, or begins one.
     void visit_slice(const stored_object& object, std::uint64_t version);
     void commit_slices(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
@@ -139,6 +155,9 @@ private:
     std::vector<std::uint64_t> types_;
     codec::limits bounds_;
     bool whole_states_;
+    /// True for a stream of select(). Its passes make no slices, so that a large collection holds up no other object.
+    bool has_topics_ = false;
+    std::size_t loaded_max_ = std::numeric_limits<std::size_t>::max();
     /// True once the first pass has ended.
     bool is_complete_ = false;
     bool is_paused_ = false;
@@ -149,7 +168,12 @@ private:
     /// Empty if the client wants all objects of its types.
     std::optional<topic_set> selected_;
     std::deque<copy_topic> unsent_topics_;
-    /// The progress of next_in(). For a topic that is no prefix, it only says that the object was returned.
+    /// The topics that were selected since `unsent_topics_` was last empty.
+    topic_set loading_;
+    /// The indices of the large objects that a pass has left to step_in_topic().
+    std::set<std::size_t> postponed_;
+    bool is_topics_turn_ = false;
+    /// The progress of next_in().
     std::optional<prefix_walk> search_;
     std::optional<pass> pass_;
     std::optional<unsent_entry> entry_;

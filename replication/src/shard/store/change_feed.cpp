@@ -77,7 +77,7 @@ subscription change_feed::follow(detail::follow_request request, detail::patch_c
     topic& followed = open_topic(*request.type, request.key, request.is_prefix, request.wants_expiry);
     followed.snapshot = request.snapshot;
     last_follow_ = sequence_;
-    if (!request.is_prefix) {
+    if (!request.is_prefix && request.first != detail::first_state::sliced) {
         if (const stored_object* const object = objects_->find_object(*request.type, request.key)) {
             close(*object);
         }
@@ -88,8 +88,9 @@ subscription change_feed::follow(detail::follow_request request, detail::patch_c
                 }
             });
     }
-    const prefix_walk walk = request.examines_all ? prefix_walk::by_index(request.type, request.key)
-                                                  : prefix_walk::in_any_order(*request.type, request.key);
+    const prefix_walk walk = !request.is_prefix     ? prefix_walk::single(*request.type, request.key)
+                             : request.examines_all ? prefix_walk::by_index(request.type, request.key)
+                                                    : prefix_walk::in_any_order(*request.type, request.key);
     const auto search = std::make_shared<scan>(scan{.known = walk, .request = std::move(request)});
     scans_.push_back(search);
     wake_();
@@ -465,9 +466,11 @@ void change_feed::continue_slices(const std::shared_ptr<scan>& search) {
     const stored_object* const object = objects_->find_object(*search->request.type, search->sliced->first);
     crdt::slice_cursor cursor = search->sliced->second;
     if (object != nullptr) {
-        due_.insert(due_.begin(),
-                    first_patch(search, *object,
-                                search->request.snapshot(*detail::next_slice(*object, cursor)), false));
+        const std::unique_ptr<unpacked_object> slice = object->slice(cursor);
+        crdt::byte_writer encoded(crdt::large_strings::shared);
+        slice->write_state(encoded);
+        cursor.adapt(encoded.size());
+        due_.insert(due_.begin(), first_patch(search, *object, search->request.snapshot(*slice), false));
     }
     if (object == nullptr || cursor.is_done) {
         search->sliced.reset();
@@ -487,14 +490,6 @@ change_feed::notification change_feed::first_patch(const std::shared_ptr<scan>& 
             .patch = std::make_shared<detail::object_patch>(detail::object_patch{
                 std::string(object.key()), std::move(state), is_replacement, {}, now, now}),
             .only_for = search};
-}
-
-std::unique_ptr<unpacked_object> detail::next_slice(const stored_object& object, crdt::slice_cursor& cursor) {
-    std::unique_ptr<unpacked_object> slice = object.slice(cursor);
-    crdt::byte_writer encoded(crdt::large_strings::shared);
-    slice->write_state(encoded);
-    cursor.adapt(encoded.size());
-    return slice;
 }
 
 void change_feed::notify(const notification& next, const error_handler& failed) {

@@ -38,14 +38,6 @@
 
 namespace phoenix::replication {
 
-namespace detail {
-
-/// Returns the next slice of an object, and adapts the cursor to its size.
-[[nodiscard]] std::unique_ptr<unpacked_object> next_slice(const stored_object& object,
-                                                          crdt::slice_cursor& cursor);
-
-} // namespace detail
-
 class change_feed final : private change_observer, private erasure_observer, private store_watcher {
 public:
     using error_handler = callback_list<change>::error_handler;
@@ -103,7 +95,7 @@ public:
     [[nodiscard]] std::size_t topics() const noexcept { return topics_.size(); }
 
 private:
-    /// A subscriber of a prefix, for which the feed searches the store.
+    /// A subscriber that gets the present objects, for which the feed searches the store.
     struct scan {
         /// The subscriber got all objects that this walk has passed before the present round.
         prefix_walk known;

@@ -7,7 +7,7 @@ namespace phoenix::replication {
 prefix_walk prefix_walk::ascending(const object_type& type, std::string prefix,
                                    std::optional<std::string> after) {
     prefix_walk walk = by_index(&type, std::move(prefix));
-    walk.is_ascending_ = true;
+    walk.order_ = order::by_key;
     if (after && *after >= walk.prefix_) {
         walk.after_ = std::move(after);
     }
@@ -25,30 +25,42 @@ prefix_walk prefix_walk::in_any_order(const object_type& type, std::string prefi
     return prefix.empty() ? by_index(&type) : ascending(type, std::move(prefix));
 }
 
+prefix_walk prefix_walk::single(const object_type& type, std::string key) {
+    prefix_walk walk = by_index(&type, std::move(key));
+    walk.order_ = order::single;
+    return walk;
+}
+
 const stored_object* prefix_walk::next(const object_table& table, std::size_t& budget) {
     if (is_done_) {
         return nullptr;
     }
-    return is_ascending_ ? next_by_key(table, budget) : next_by_index(table, budget);
+    if (order_ == order::single) {
+        const stored_object* const object = after_ ? nullptr : table.find(*type_, prefix_);
+        after_ = prefix_;
+        is_done_ = object == nullptr;
+        return object;
+    }
+    return order_ == order::by_key ? next_by_key(table, budget) : next_by_index(table, budget);
 }
 
 const stored_object* prefix_walk::next_by_key(const object_table& table, std::size_t& budget) {
-    key_order& order = table.order_of(*type_);
-    if (!order.build(budget) || budget == 0) {
+    key_order& keys = table.order_of(*type_);
+    if (!keys.build(budget) || budget == 0) {
         return nullptr;
     }
     --budget;
     const auto is_at_last_key = [&] {
-        const stored_object* const found = order.find_at(hint_);
+        const stored_object* const found = keys.find_at(hint_);
         return found != nullptr && after_ && found->key() == *after_;
     };
     if (!is_at_last_key()) {
-        hint_ = order.lower_bound(after_ ? *after_ : prefix_);
+        hint_ = keys.lower_bound(after_ ? *after_ : prefix_);
     }
     if (is_at_last_key()) {
-        hint_ = order.next(hint_);
+        hint_ = keys.next(hint_);
     }
-    const stored_object* const object = order.find_at(hint_);
+    const stored_object* const object = keys.find_at(hint_);
     if (object == nullptr || !object->key().starts_with(prefix_)) {
         is_done_ = true;
         return nullptr;

@@ -11,6 +11,7 @@
 #include "shard/store/key_order.hpp"
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -29,6 +30,9 @@ public:
     /// Walks by index if the prefix is empty, since a key_order would then exclude no object of the type.
     [[nodiscard]] static prefix_walk in_any_order(const object_type& type, std::string prefix);
 
+    /// Visits only the object with this key.
+    [[nodiscard]] static prefix_walk single(const object_type& type, std::string key);
+
     /// Returns the next object, and subtracts its steps from `budget`. Returns null if that is spent, or at the end.
     [[nodiscard]] const stored_object* next(const object_table& table, std::size_t& budget);
 
@@ -36,13 +40,15 @@ public:
 
     /// True if the walk would no longer visit an object with this index and key.
     [[nodiscard]] bool has_passed(std::size_t index, std::string_view key) const noexcept {
-        return is_done_ || (is_ascending_ ? after_ && key <= *after_ : index < index_);
+        return is_done_ || (order_ == order::by_index ? index < index_ : after_ && key <= *after_);
     }
 
     /// The argument with which ascending() would continue this walk.
     [[nodiscard]] const std::optional<std::string>& after() const noexcept { return after_; }
 
 private:
+    enum class order : std::uint8_t { by_index, by_key, single };
+
     prefix_walk() = default;
 
     [[nodiscard]] const stored_object* next_by_key(const object_table& table, std::size_t& budget);
@@ -50,7 +56,7 @@ private:
 
     const object_type* type_ = nullptr;
     std::string prefix_;
-    bool is_ascending_ = false;
+    order order_ = order::by_index;
     bool is_done_ = false;
     std::size_t index_ = 0;
     /// Invariant: not below `prefix_`.

@@ -64,7 +64,7 @@ struct object_patch {
 using shared_patch = std::shared_ptr<const object_patch>;
 using patch_callback = std::function<void(const shared_patch&)>;
 
-/// The way in which a follower of a prefix gets the present objects.
+/// The way in which a follower gets the present objects.
 enum class first_state : std::uint8_t {
     whole,
     /// A large collection comes in slices, over several rounds. They make a state only once `on_loaded` is called.
@@ -76,13 +76,13 @@ enum class first_state : std::uint8_t {
 struct follow_request {
     const object_type* type = nullptr;
     std::string key = {};
-    /// If set, the patches cover all objects whose keys begin with `key`, and start from bottom. Otherwise, they start
-    /// from the present state of the object, which the subscriber copies itself.
+    /// If set, the patches cover all objects whose keys begin with `key`, and start from bottom. Those of one key start
+    /// from the present state of the object, which the subscriber copies itself, unless `first` is `sliced`.
     bool is_prefix = false;
     /// Asks for a patch, possibly without steps, whenever a deadline passes.
     bool wants_expiry = false;
     std::unique_ptr<object_delta> (*snapshot)(const stored_object&) = nullptr;
-    /// Called once all objects under the prefix have had their first patch. May be empty.
+    /// Called once all present objects have had their first patch. May be empty.
     std::function<void()> on_loaded = {};
     /// Finds the objects under the prefix by examining all objects, so that their keys need not be kept in order.
     bool examines_all = false;
