@@ -91,7 +91,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
 }
 
 /// Ends all faults, and checks that the group recovers. Returns an error, or an empty string.
-[[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape) {
+[[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape, net::nanoseconds round_trip) {
     nodes.world().calm();
     nodes.add_members(true);
     const raft_cluster::link_traffic traffic = nodes.received_bytes();
@@ -108,7 +108,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     }
     // The faults may have lengthened the timeouts, and new links have not measured their round trips yet. The answer of a
     // node that was paused can lengthen a timeout even now.
-    net::nanoseconds timeout = 4 * shape.round_trip;
+    net::nanoseconds timeout = 4 * round_trip;
     const auto is_decided = [&, began = nodes.world().elapsed()] {
         timeout = std::max(timeout, nodes.election_timeout());
         return nodes.has_leader() || nodes.world().elapsed() - began > 3 * timeout;
@@ -116,7 +116,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     if (!nodes.run_until(is_decided, 60s) || !nodes.has_leader()) {
         return "no leader within three election timeouts after all links worked again";
     }
-    const net::nanoseconds usual = shape.service.group.election_timeout + 5 * shape.round_trip;
+    const net::nanoseconds usual = shape.service.group.election_timeout + 5 * round_trip;
     if (!nodes.run_until([&] { return nodes.election_timeout() <= usual; }, 5s)) {
         return "the election timeouts are still long 5 s after the election";
     }
@@ -139,11 +139,12 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     const bool has_disks = !shape.service.directory.empty();
     const auto chosen =
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
-    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape, clients,
-                       options.journal);
+    const net::sim::plan plan = options.adjusted(draw_plan(options.seed, shape));
+    raft_cluster nodes(options.seed, plan, shape, clients, options.journal);
     nodes.run_until([&] { return nodes.is_complete(); }, 10s + 50 * shape.round_trip);
     disturb(nodes, chosen, random);
-    std::string wrong = recover(nodes, shape);
+    // Without long links in the shape, the plan still draws a latency of up to 20 ms.
+    std::string wrong = recover(nodes, shape, 2 * plan.latency);
     if (!nodes.violation().empty()) {
         wrong = nodes.violation();
     } else if (const std::string seen = nodes.clients().judge(); !seen.empty()) {
