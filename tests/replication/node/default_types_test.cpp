@@ -6,7 +6,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../../support/test_cluster.hpp"
+#include "typed_pair.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -68,27 +68,6 @@ void for_each_object(node& owner, auto visit) {
     });
     return bytes;
 }
-
-/// Two nodes with disks, and without registered types.
-struct two_nodes : test_cluster {
-    two_nodes() {
-        for (test_node* const each : {&one, &two}) {
-            each->options.directory = "/";
-            each->options.tuning.durability.journal.segment_bytes = 16'384;
-            each->types = type_registry().with_opened_types();
-        }
-        world.run_for(1s);
-    }
-
-    void restart_and_load(const test_node& peer) {
-        world.run_for(2s);
-        restart_at_once(peer);
-        world.run_for(4s);
-    }
-
-    test_node& one = add(options(1, {"10.0.0.2:7000"}));
-    test_node& two = add(options(2, {"10.0.0.1:7000"}));
-};
 
 /// Checks the laws for the stored form of T. `write(editor, number)` makes a change.
 template <class T>
@@ -174,7 +153,7 @@ BOOST_AUTO_TEST_CASE(names_are_derived_from_the_types_unless_they_are_given) {
     BOOST_TEST(default_name<crdt::bounded_counter<-5>>() == "bounded_counter<-5,0>");
 }
 
-BOOST_FIXTURE_TEST_CASE(data_from_a_peer_or_a_disk_waits_until_it_is_opened, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(data_from_a_peer_or_a_disk_waits_until_it_is_opened, typed_pair) {
     write_each_type(*one);
     world.run_for(1s);
     world.kill(one.machine());
@@ -182,7 +161,7 @@ BOOST_FIXTURE_TEST_CASE(data_from_a_peer_or_a_disk_waits_until_it_is_opened, two
     BOOST_TEST(summary(*two) == "1 hits, 1 guests, tea, tea=3");
 }
 
-BOOST_FIXTURE_TEST_CASE(the_later_of_concurrent_writes_wins, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(the_later_of_concurrent_writes_wins, typed_pair) {
     world.isolate(one.machine());
     write_each_type(*two, "first");
     world.run_for(100ms);
@@ -193,7 +172,7 @@ BOOST_FIXTURE_TEST_CASE(the_later_of_concurrent_writes_wins, two_nodes) {
     BOOST_TEST(summary(*two) == summary(*one));
 }
 
-BOOST_FIXTURE_TEST_CASE(removed_objects_are_freed, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(removed_objects_are_freed, typed_pair) {
     write_each_type(*one);
     world.run_for(1s);
     for_each_object(*two, [](auto each) { BOOST_TEST(each.remove()); });
@@ -201,7 +180,7 @@ BOOST_FIXTURE_TEST_CASE(removed_objects_are_freed, two_nodes) {
     BOOST_TEST(one->status().objects + two->status().objects == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(expired_objects_are_hidden_and_then_freed, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(expired_objects_are_hidden_and_then_freed, typed_pair) {
     write_each_type(*one);
     for_each_object(*one, [](auto each) { BOOST_TEST(each.expire_after(2s)); });
     world.run_for(1900ms);
@@ -212,7 +191,7 @@ BOOST_FIXTURE_TEST_CASE(expired_objects_are_hidden_and_then_freed, two_nodes) {
     BOOST_TEST(one->status().objects + two->status().objects == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, typed_pair) {
     const auto bytes_after = [&](int first, int last) {
         for (int run = first; run <= last; ++run) {
             restart_and_load(one);
@@ -228,7 +207,7 @@ BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, two_node
     BOOST_TEST(summary(*two) == "12 hits, 1 guests, tea, tea=3");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, typed_pair) {
     accept_client_writes<counter>(*one);
     std::int64_t notified = 0;
     const auto watching =

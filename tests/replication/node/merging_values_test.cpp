@@ -5,7 +5,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../crdt/lattices.hpp"
-#include "../../support/test_cluster.hpp"
+#include "typed_pair.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -58,31 +58,12 @@ using placed_lattices =
     std::tuple<alone<summaries::top_ten>, in_a_map<summaries::hyperloglog>, in_a_map<crdt::max_register<int>>,
                alone<crdt::grow_set<int>>, alone<crdt::testing::bit_mask>>;
 
-/// Two nodes with disks.
-struct merging_lab : test_cluster {
-    merging_lab() {
-        for (test_node* const each : {&one, &two}) {
-            each->options.directory = "/";
-            each->options.tuning.durability.journal.segment_bytes = 16'384;
-            each->types = type_registry().with_opened_types();
-        }
-        world.run_for(1s);
-    }
-
-    void restart_and_load(const test_node& peer) {
-        world.run_for(2s);
-        restart_at_once(peer);
-        world.run_for(4s);
-    }
-
+struct merging_lab : typed_pair {
     void restore() {
         world.run_for(1s);
         BOOST_TEST(await(one, restore_backup(*one, "/monday")).skipped.empty());
         world.run_for(1s);
     }
-
-    test_node& one = add(options(1, {"10.0.0.2:7000"}));
-    test_node& two = add(options(2, {"10.0.0.1:7000"}));
 };
 
 void add_score(node& writer, const std::string& player, std::int64_t points) {

@@ -195,6 +195,17 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_stops_releases_its_locks, lock_lab) {
     }
 }
 
+BOOST_FIXTURE_TEST_CASE(a_removed_member_gives_up_its_lock_and_its_place_in_the_queue, lock_lab) {
+    const contender& ann = ask(3, "ann");
+    const contender& waiter = ask(3, "waiter");
+    const contender& bob = ask(2, "bob");
+    await(1, group(1).remove_member(3));
+    await([&] { return bob.held != nullptr; });
+    BOOST_TEST((ann.held == nullptr && ann.ended < bob.began && waiter.began == 0s));
+    BOOST_TEST((await(ann.outcome).outcome == outcome::unknown));
+    BOOST_TEST((await(waiter.outcome).error == errc::unavailable));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_node_that_stops_waits_for_work_that_cleans_up, lock_lab) {
     spawn(at(3), map(3).with_lock("lock", "ann", 1h, work_with_cleanup));
     world.run_for(20ms);

@@ -213,6 +213,23 @@ BOOST_FIXTURE_TEST_CASE(a_node_without_the_data_does_not_take_it_for_empty, kv_l
     BOOST_TEST(seen.calls == (texts{"added route=north", "loaded"}));
 }
 
+BOOST_AUTO_TEST_CASE(a_part_of_the_first_catch_up_is_not_taken_for_the_data) {
+    kv_lab here({.bytes_per_second = 1'000'000, .has_kv = true});
+    here.await(1, here.group(1).remove_member(3));
+    here.write_many(300);
+    here.put("route", "north");
+    here.restart(3, disk_image());
+    here.world.run_for(2s);
+    here.machine(1).here().spawn(here.group(1).add_member(3));
+    here.await_in_steps(1ms, [&] { return here.status(3).applied.value > 100; });
+    here.partition({3});
+    here.world.run_for(1s);
+    here.restart(3);
+    BOOST_TEST(here.status(3).applied.value > 0U);
+    BOOST_TEST(
+        (here.await(3, here.map(3).get("route", consistency_level::local)).error == errc::unavailable));
+}
+
 // --- Events.
 
 BOOST_FIXTURE_TEST_CASE(a_watcher_continues_a_read_on_another_node, kv_lab) {
