@@ -27,12 +27,20 @@ constexpr std::size_t listing_steps_min = 64;
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
 
-[[nodiscard]] operation_effect carry_out_write(const service_state& shared, shard_copy& copy,
+[[nodiscard]] operation_effect carry_out_timed(service_state& shared, shard_copy& copy,
+                                               const codec::keyspace_request& request) {
+    net::driver& clock = shared.node.loop->backend();
+    const scope_exit count_time([&, began = clock.now()] { shared.operating.spend(clock.now() - began); });
+    replication::detail::shard& data = copy.data();
+    return carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
+}
+
+[[nodiscard]] operation_effect carry_out_write(service_state& shared, shard_copy& copy,
                                                const codec::keyspace_request& request) {
     replication::detail::shard& data = copy.data();
     operation_effect effect;
     const auto write = [&] {
-        effect = carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
+        effect = carry_out_timed(shared, copy, request);
     };
     if (const auto trace = trace_context::parse(request.traceparent, request.tracestate);
         trace && trace->is_sampled()) {
@@ -113,6 +121,9 @@ request_server::enqueue(net::monotonic_time now, std::variant<call_id, own_calle
 
 std::optional<codec::keyspace_reply> request_server::try_at_once(net::monotonic_time now,
                                                                  open_request& open) {
+    if (has_postponed_) {
+        return std::nullopt;
+    }
     if (auto failure = begin(now, open)) {
         return failure;
     }
@@ -127,18 +138,23 @@ std::optional<codec::keyspace_reply> request_server::try_at_once(net::monotonic_
 }
 
 net::monotonic_time request_server::serve(net::monotonic_time now) {
+    has_postponed_ = false;
+    std::size_t budget = std::max(space_.listing_steps, listing_steps_min);
     // All new writes are applied before a batch is closed, so that they share it.
     requests_.remove_if([&](open_request& each) {
-        auto failure = each.has_begun ? std::nullopt : begin(now, each);
-        if (failure) {
-            send(now, each, *std::move(failure));
+        auto reply = each.has_begun ? std::nullopt : begin(now, each);
+        // A postponed read keeps its place in the order, since later writes could otherwise use up each turn.
+        if (!reply && each.was_postponed && each.request.is_read() && !has_postponed_) {
+            reply = finish(now, each, budget);
+        }
+        if (reply) {
+            send(now, each, *std::move(reply));
             return true;
         }
         return false;
     });
     net::monotonic_time due =
         shard_.copy() != nullptr ? shard_.copy()->watches().serve(now, shard_.serves()) : net::no_deadline;
-    std::size_t budget = std::max(space_.listing_steps, listing_steps_min);
     requests_.remove_if([&](open_request& each) {
         auto reply = each.has_begun ? finish(now, each, budget) : std::nullopt;
         if (reply) {
@@ -149,7 +165,15 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
         return false;
     });
     space_.listing_steps = std::min(space_.listing_steps, budget);
-    return budget == 0 ? net::later(now, net::nanoseconds(1)) : due;
+    return budget == 0 || has_postponed_ ? net::later(now, net::nanoseconds(1)) : due;
+}
+
+bool request_server::admit(open_request& open) noexcept {
+    if (shared_.operating.admit(ticket_, shared_.node.loop->statistics().turns)) {
+        return true;
+    }
+    open.was_postponed = has_postponed_ = true;
+    return false;
 }
 
 std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time now, open_request& open) {
@@ -184,6 +208,14 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
             }
             return failure_reply(reply_status::elsewhere, net::errc::timed_out,
                                  fmt::format("node {} lacks writes that the token names", shared_.self.node));
+        }
+        if (!request.is_read() && !admit(open)) {
+            if (now < open.deadline) {
+                return std::nullopt;
+            }
+            // Without a reply, the caller could not know that the write was not applied.
+            return failure_reply(reply_status::elsewhere, errc::unavailable,
+                                 fmt::format("node {} is busy with earlier operations", shared_.self.node));
         }
         open.has_begun = true;
         open.source = data.self();
@@ -300,9 +332,10 @@ bool request_server::read(open_request& open, std::size_t& budget) {
         }
         open.value = crdt::encode(scan->found());
     } else {
-        open.value = carry_out(shared_, data.objects(), data.subscribers().changes(),
-                               shard_.copy()->companion(), open.request)
-                         .value;
+        if (!admit(open)) {
+            return false;
+        }
+        open.value = carry_out_timed(shared_, *shard_.copy(), open.request).value;
         issue_token(open);
     }
     return true;

@@ -54,6 +54,8 @@ private:
         causal_token awaited;
         net::monotonic_time begins_by;
         bool has_begun = false;
+        /// True if the operation has found the time of a turn used up.
+        bool was_postponed = false;
         /// The identity of the copy at that time. It changes if the copy drops its objects to load them again.
         crdt::replica_id source = {};
         /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
@@ -77,12 +79,14 @@ private:
     /// Begins a request. Returns its reply, unless a tick would have to finish it.
     [[nodiscard]] std::optional<codec::keyspace_reply> try_at_once(net::monotonic_time now,
                                                                    open_request& open);
-    /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the
+    /// Begins a request unless it must wait for its token or a later turn, and applies it if it is a write. Returns a reply if the
     /// request has failed.
     [[nodiscard]] std::optional<codec::keyspace_reply> begin(net::monotonic_time now, open_request& open);
     /// Returns the reply to a request that has begun, once it is ready. `budget` limits the steps of listings.
     [[nodiscard]] std::optional<codec::keyspace_reply> finish(net::monotonic_time now, open_request& open,
                                                               std::size_t& budget);
+    /// Returns true if the request's operation may run in this turn. Otherwise, serve() tries it in the next one.
+    [[nodiscard]] bool admit(open_request& open) noexcept;
     /// Returns the replicas that have acknowledged the request so far.
     [[nodiscard]] codec::keyspace_reply count(open_request& open);
     /// Sets the value of a read. Returns false if it needs a further call.
@@ -95,6 +99,9 @@ private:
     shard_replica& shard_;
     /// In the order of arrival. The node keeps its copy of the shard while any request is in progress.
     std::list<open_request> requests_;
+    raft::apply_budget::ticket ticket_;
+    /// True if a request waits for a later turn. New requests must not overtake it.
+    bool has_postponed_ = false;
 };
 
 } // namespace phoenix::replication::detail

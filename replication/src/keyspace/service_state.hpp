@@ -10,6 +10,7 @@
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/large_bodies.hpp"
 #include "keyspace/shard_settings.hpp"
+#include "raft/group/apply_budget.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <chrono>
@@ -53,6 +54,8 @@ struct service_state {
     std::size_t throttled_shards = 0;
     /// No move begins before this time, to stay within `move_bytes_per_second_max`.
     net::monotonic_time next_move{};
+    /// The time for the operations of all shards in one turn. A user's operation may be slow, whatever its size.
+    raft::apply_budget operating{std::chrono::milliseconds(2)};
 
     // --- The node, as of the last tick.
 

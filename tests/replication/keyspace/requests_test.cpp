@@ -87,6 +87,43 @@ BOOST_AUTO_TEST_CASE(a_replica_serves_its_own_requests_at_once_but_lets_the_loop
     BOOST_TEST(lab.read(lab.replicas[1], lab.key) == " tea");
 }
 
+BOOST_AUTO_TEST_CASE(slow_operations_are_spread_over_turns_and_keep_their_order) {
+    behaviour_lab lab(placed_kind(false, 1));
+    const node_id replica = lab.replicas[0];
+    net::sim::node& machine = lab.machine(replica);
+    std::vector<std::uint64_t> turns;
+    std::vector<std::byte> order;
+    const auto slow = [&](const operation_call& input) {
+        machine.block_for(3ms);
+        turns.push_back(machine.here().statistics().turns);
+        order.push_back(input.argument.front());
+        return operation_effect();
+    };
+    const std::uint64_t operation = unstable::raw(placed_at(lab, replica).space).define_raw("slow", slow);
+    const auto call = [&](node_id caller, operation_kind kind, int number, net::nanoseconds timeout) {
+        raw_keyspace& raw = unstable::raw(placed_at(lab, caller).space);
+        return lab.spawn(lab.at(caller),
+                         raw.call_raw(operation, kind, lab.key, {static_cast<std::byte>(number)},
+                                      consistency_level::local, timeout, {}));
+    };
+    for (const node_id caller : {replica, lab.user}) {
+        for (const operation_kind kind : {operation_kind::update, operation_kind::query}) {
+            turns.clear();
+            order.clear();
+            std::vector<pending<result<operation_reply>>> calls;
+            for (int number = 0; number < 20; ++number) {
+                calls.push_back(call(caller, kind, number, 1s));
+            }
+            for (const auto& each : calls) {
+                BOOST_TEST(lab.await(each).is_ok());
+            }
+            BOOST_TEST(turns.size() == calls.size());
+            BOOST_TEST((std::ranges::adjacent_find(turns) == turns.end()));
+            BOOST_TEST(std::ranges::is_sorted(order));
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(the_token_of_a_visit_names_its_writes_also_after_the_copy_has_moved) {
     behaviour_lab lab(placed_kind(false, 1));
     const node_id former = lab.replicas[0];

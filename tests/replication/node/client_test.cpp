@@ -20,6 +20,7 @@
 #include <chrono>
 #include <deque>
 #include <functional>
+#include <map>
 #include <random>
 #include <set>
 #include <string>
@@ -157,6 +158,40 @@ net::task<> write_as_admin_client(net::loop* loop, result<>* refusal) {
 }
 
 } // namespace
+
+BOOST_AUTO_TEST_CASE(slow_writes_of_many_clients_are_spread_over_turns_and_keep_their_order) {
+    client_lab lab;
+    std::vector<std::uint64_t> turns;
+    std::map<char, std::vector<std::string>> keys;
+    set_client_handler<words>(*lab.at(1), [&](const client_write& write) {
+        lab.machine(1).block_for(3ms);
+        turns.push_back(lab.machine(1).here().statistics().turns);
+        keys[write.key.front()].push_back(write.key);
+        apply_client_write<words>(*lab.at(1), write);
+    });
+    std::deque<sim_client> guests;
+    for (int count = 0; count < 3; ++count) {
+        guests.emplace_back(lab.world, client_types()).catch_up();
+    }
+    const add_word tea{"tea"};
+    std::vector<std::tuple<sim_client*, std::string, sim_client::future>> writes;
+    for (char name = 'a'; sim_client & guest : guests) {
+        for (char number = '0'; number <= '9'; ++number) {
+            const std::string key{name, number};
+            writes.emplace_back(&guest, key, guest.begin(guest->open<words>(key).update(tea)));
+        }
+        ++name;
+    }
+    for (const auto& [guest, key, write] : writes) {
+        BOOST_TEST(guest->finish(write).is_ok());
+        BOOST_TEST((*guest)->open<words>(key)->contains("tea"));
+    }
+    BOOST_TEST(turns.size() == writes.size());
+    BOOST_TEST((std::ranges::adjacent_find(turns) == turns.end()));
+    for (const auto& each : keys) {
+        BOOST_TEST(std::ranges::is_sorted(each.second));
+    }
+}
 
 BOOST_AUTO_TEST_CASE(a_stream_of_some_prefixes_does_not_examine_the_other_objects) {
     const type_registry types = client_types();

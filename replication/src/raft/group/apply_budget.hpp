@@ -12,7 +12,8 @@
 namespace phoenix::replication::raft {
 
 /// The time of one turn, shared by all groups of a node. A group applies entries in only one turn of each round, and a
-/// round lasts until every waiting group has had its turn. So a slow group cannot starve the others.
+/// round lasts until every waiting group has had its turn. So a slow group cannot starve the others. The shards of
+/// keyspaces and the links of clients share their time in the same way, with budgets of their own.
 class apply_budget {
 public:
     /// The round and the turn in which a group was last admitted.

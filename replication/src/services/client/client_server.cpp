@@ -2,6 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -30,7 +31,7 @@ constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
 /// A forwarded write may outlast its client, so its time is limited.
 constexpr net::nanoseconds forwarded_timeout_max = std::chrono::seconds(60);
 
-[[nodiscard]] std::size_t forwarding_cost(const codec::client_write& write) noexcept {
+[[nodiscard]] std::size_t waiting_cost(const codec::client_write& write) noexcept {
     constexpr std::size_t task_bytes = 1024;
     return task_bytes + write.key.size() + write.operation.size();
 }
@@ -117,7 +118,12 @@ void client_server::link_up(net::monotonic_time /*now*/, link_id link, const lin
 }
 
 void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    links_.erase(link);
+    if (const auto found = links_.find(link); found != links_.end()) {
+        for (const postponed_write& each : found->second.postponed) {
+            postponed_bytes_ -= waiting_cost(each.message);
+        }
+        links_.erase(found);
+    }
     writers_.erase(link);
     states_.dequeue(link);
     if (links_.empty()) {
@@ -164,29 +170,91 @@ void client_server::receive_write(const rpc_call& call, const codec::client_writ
     writers_.insert(id);
     schedule(id, link);
     calls_->ignore_cancel(call.id);
-    unsent_result& added = link.results.emplace_back(unsent_result{call.id, admit_write(link, write)});
-    if (added.status && uses_keyspace(link.subscribed)) {
-        added.is_forwarded = true;
-        added.deadline = net::later(loop_->now(), std::min(call.timeout, forwarded_timeout_max));
-        const auto end = std::make_shared<net::event>();
-        host_.spawn(forward(std::make_unique<forwarded_write>(
-            forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
-        forwarded_bytes_ += forwarding_cost(write);
-        return;
+    unsent_result& added = link.results.emplace_back(unsent_result{call.id, {}});
+    if (!uses_keyspace(link.subscribed)) {
+        added.deadline = net::later(loop_->now(), call.timeout);
+        if (link.postponed.empty() && applying_.admit(link.ticket, loop_->statistics().turns)) {
+            return carry_out(link, write, added);
+        }
+        return postpone(id, link, {&added, write});
     }
-    if (added.status) {
-        added.status = apply(write);
-    }
+    added.status = admit_write(link, write);
     if (!added.status) {
         ++rejected_;
         return;
     }
+    added.is_pending = true;
+    added.deadline = net::later(loop_->now(), std::min(call.timeout, forwarded_timeout_max));
+    const auto end = std::make_shared<net::event>();
+    host_.spawn(forward(std::make_unique<forwarded_write>(
+        forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
+    forwarded_bytes_ += waiting_cost(write);
+}
+
+void client_server::carry_out(client_link& link, const codec::client_write& write, unsent_result& answer) {
+    answer.status = admit_write(link, write);
+    if (answer.status) {
+        answer.status = apply(write);
+    }
+    if (!answer.status) {
+        ++rejected_;
+        return;
+    }
     ++applied_;
-    added.changes = objects_.changes();
-    added.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
-    added.deadline = net::later(loop_->now(), call.timeout);
+    answer.changes = objects_.changes();
+    answer.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
     if (link.stream) {
-        link.stream->request(added.changes);
+        link.stream->request(answer.changes);
+    }
+}
+
+void client_server::postpone(link_id id, client_link& link, postponed_write write) {
+    if (link.postponed.empty()) {
+        host_.spawn(resume_writes(id));
+    }
+    const postponed_write& added = link.postponed.emplace_back(std::move(write));
+    added.answer->is_pending = true;
+    postponed_bytes_ += waiting_cost(added.message);
+    // A bulk load must neither fail nor fill the memory. Its session is timed, so this slows down the reading.
+    while (postponed_bytes_ > bytes_max_ / 2 && !link.postponed.empty()) {
+        resume_write(link);
+    }
+}
+
+void client_server::resume_write(client_link& link) {
+    const postponed_write next = std::move(link.postponed.front());
+    link.postponed.pop_front();
+    postponed_bytes_ -= waiting_cost(next.message);
+    if (loop_->now() < next.answer->deadline) {
+        carry_out(link, next.message, *next.answer);
+    } else {
+        next.answer->status = result<>::rejected(errc::unavailable, "earlier writes have used up the time");
+        ++rejected_;
+    }
+    next.answer->is_pending = false;
+}
+
+net::task<> client_server::resume_writes(link_id id) {
+    for (bool has_more = true; has_more;) {
+        co_await net::next_turn();
+        const auto found = links_.find(id);
+        if (found == links_.end()) {
+            co_return;
+        }
+        client_link& link = found->second;
+        while (!link.postponed.empty() && applying_.admit(link.ticket, loop_->statistics().turns)) {
+            unsent_result& answer = *link.postponed.front().answer;
+            try {
+                resume_write(link);
+            } catch (const std::exception& e) {
+                // An exception from a handler must not stop the node.
+                answer.status = result<>::unknown(errc::interrupted, e.what());
+                answer.is_pending = false;
+            }
+            schedule(id, link);
+            request_tick();
+        }
+        has_more = !link.postponed.empty();
     }
 }
 
@@ -233,6 +301,8 @@ result<> client_server::apply(const codec::client_write& write) {
                                                              quote_key(type->name()) +
                                                              ": call accept_client_writes() on the member");
     }
+    net::driver& clock = loop_->backend();
+    const scope_exit count_time([&, began = clock.now()] { applying_.spend(clock.now() - began); });
     try {
         objects_.check_change(*type, write.key);
         handler->second(write);
@@ -244,7 +314,7 @@ result<> client_server::apply(const codec::client_write& write) {
 
 net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
     const scope_exit at_end([&] {
-        forwarded_bytes_ -= forwarding_cost(write->message);
+        forwarded_bytes_ -= waiting_cost(write->message);
         write->end->set();
     });
     if (write->previous_end != nullptr) {
@@ -288,7 +358,7 @@ void client_server::finish(const forwarded_write& write, const result<>& status)
     if (link.last_ends.at(write.message.key) == write.end) {
         link.last_ends.erase(write.message.key);
     }
-    write.answer->is_forwarded = false;
+    write.answer->is_pending = false;
     write.answer->status = status_for_client(status);
     write.answer->changes = objects_of(link).changes();
     link.stream.value().request(write.answer->changes);
@@ -315,7 +385,7 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
         if (is_throttled) {
             timeout_due_ = std::min(timeout_due_, each->deadline);
         }
-        if (each->is_forwarded || each->check || !is_visible || is_throttled) {
+        if (each->is_pending || each->check || !is_visible || is_throttled) {
             ++each;
             continue;
         }

@@ -15,11 +15,13 @@
 
 #include "base/builtin_protocol.hpp"
 #include "base/state_budget.hpp"
+#include "raft/group/apply_budget.hpp"
 #include "services/client/client_host.hpp"
 #include "services/client/copy_stream.hpp"
 #include "services/client/followed_copy.hpp"
 #include "transport/rpc_service.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -77,8 +79,14 @@ private:
         /// Empty once the outcome is known.
         client_host::level_check check = {};
         net::monotonic_time deadline = net::no_deadline;
-        /// True until a client_keyspace has told the outcome.
-        bool is_forwarded = false;
+        /// True while the write is postponed, and until a client_keyspace has told the outcome.
+        bool is_pending = false;
+    };
+
+    /// A write that waits for a later turn.
+    struct postponed_write {
+        unsent_result* answer;
+        codec::client_write message;
     };
 
     struct offered_keyspace {
@@ -109,6 +117,9 @@ private:
         /// Begins once the client has subscribed and the node can serve it.
         std::optional<copy_stream> stream = {};
         std::list<unsent_result> results = {};
+        /// In the order of arrival.
+        std::list<postponed_write> postponed = {};
+        raft::apply_budget::ticket ticket = {};
         bool has_written = false;
         /// The time of the last acknowledgement, or else of the beginning of the stream.
         net::monotonic_time acknowledged = {};
@@ -119,7 +130,14 @@ private:
     void receive_write(const rpc_call& call, const codec::client_write& write);
     /// Returns `ok` unless the write must be rejected, whatever its object.
     [[nodiscard]] result<> admit_write(client_link& link, const codec::client_write& write);
+    /// Applies or rejects a write to the node's own objects, and stores the outcome in `answer`.
+    void carry_out(client_link& link, const codec::client_write& write, unsent_result& answer);
     [[nodiscard]] result<> apply(const codec::client_write& write);
+    void postpone(link_id id, client_link& link, postponed_write write);
+    /// Carries out the oldest postponed write of a link.
+    void resume_write(client_link& link);
+    /// Runs until the link has no postponed writes.
+    [[nodiscard]] net::task<> resume_writes(link_id id);
     [[nodiscard]] net::task<> forward(std::unique_ptr<forwarded_write> write);
     void finish(const forwarded_write& write, const result<>& status);
     /// Begins the link's stream, unless its objects have yet to arrive.
@@ -158,6 +176,9 @@ private:
     std::uint64_t keyspace_changes_ = 0;
     /// The memory of the writes that forward() has not finished.
     std::size_t forwarded_bytes_ = 0;
+    /// The time for the handlers of all links in one turn, and the memory of the writes that wait for it.
+    raft::apply_budget applying_{std::chrono::milliseconds(2)};
+    std::size_t postponed_bytes_ = 0;
     std::map<link_id, client_link> links_;
     /// The links with work, which take turns. Some may be down.
     std::deque<link_id> ready_;
