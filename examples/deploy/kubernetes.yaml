@@ -103,9 +103,10 @@ spec:
             # Lets the service stop sending new clients before the peer closes its port.
             preStop:
               exec: {command: [sleep, "5"]}
+          # Three times --memory-max: two full sides of a partition merge to twice that limit.
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 1Gi}
+            requests: {cpu: 500m, memory: 1536Mi}
+            limits: {memory: 1536Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -33,6 +33,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <csignal>
 #include <cstddef>
@@ -48,6 +49,7 @@
 #include <utility>
 #include <vector>
 
+#include <malloc.h>
 #include <unistd.h>
 
 namespace {
@@ -333,6 +335,9 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
                      fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",
                                  options.id, node.self().incarnation, here.driver_name(),
                                  to_string(node.status().listens), doors.describe()));
+    if (const std::optional<memory_choice>& chosen = options.default_memory) {
+        options.announce(chosen->level, "memory_limit", chosen->reason);
+    }
     const std::size_t clients_wanted = options.clients.clients_max;
     fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
@@ -364,6 +369,22 @@ net::task<> log_tasks_on_signal(net::loop* here) {
     }
 }
 
+/// Scales the memory that `used_memory` does not count, or that each connection takes, to the limit.
+void fit_into_memory(net::loop_options& settings, std::size_t memory_max) {
+    // Clients that wait for memory keep their receive buffers.
+    const std::size_t affordable = std::bit_floor(memory_max / 32 / settings.receive_buffer_bytes);
+    settings.receive_buffers =
+        static_cast<std::uint32_t>(std::min<std::size_t>(settings.receive_buffers, affordable));
+    if (memory_max < std::size_t{128} << 20) {
+        settings.write_block_bytes =
+            32 * 1024; // the server's writes of 8 KiB need a block of four times that size
+    }
+    // By default, glibc keeps freed blocks of up to 32 MiB in its heap, where the copies of large requests leave gaps.
+    const auto mapped_min = static_cast<int>(std::min<std::size_t>(memory_max / 128, 32UL << 20));
+    ::mallopt(M_MMAP_THRESHOLD, mapped_min);
+    ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_min);
+}
+
 int run_program(peer_options options) {
     // The program must not end if it logs to a closed pipe.
     (void)std::signal(SIGPIPE, SIG_IGN);
@@ -374,6 +395,9 @@ int run_program(peer_options options) {
     settings.driver = options.driver;
     settings.busy_poll = options.busy_poll;
     settings.cpu = options.cpu;
+    if (options.memory_max != 0) {
+        fit_into_memory(settings, options.memory_max);
+    }
     settings.log.level = options.log;
     if (options.logs_json) {
         settings.log.sink = replication::json_log_sink({{"node", options.id}});

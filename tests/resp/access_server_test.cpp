@@ -90,8 +90,9 @@ net::task<> serve_ports(net::loop* here, bench* peer, port_options addresses, se
 
 struct site {
     explicit site(const access_options& access = {}, const server_options& limits = {},
-                  net::tls_client_certificates certificates = net::tls_client_certificates::required)
-        : server(world.add_node({}, logging_into(log))), elsewhere(world.add_node()),
+                  net::tls_client_certificates certificates = net::tls_client_certificates::required,
+                  const executor_options& commands = {})
+        : peer({1, 10}, commands), server(world.add_node({}, logging_into(log))), elsewhere(world.add_node()),
           root("root", server.here().wall_now()), client_tls(root.credentials_for({"DNS:client.test"})) {
         peer.run.remove(peer.client);
         peer.run.access().configure(access);
@@ -281,6 +282,97 @@ BOOST_AUTO_TEST_CASE(strangers_cannot_use_up_the_memory_for_large_requests) {
     const std::string request = set_request(300'000);
     BOOST_TEST(at.ask(admin, "AUTH pw\r\n" + request.substr(0, 200'000)) == "+OK\r\n");
     BOOST_TEST(at.ask(admin, request.substr(200'000)) == "+OK\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_large_request_waits_for_memory_until_the_stalled_ones_are_disconnected) {
+    server_options limits;
+    limits.total_request_bytes_max = 400'000;
+    site at({}, limits);
+    const std::string request = set_request(500'000);
+    const std::string beginning = request.substr(0, 100'000);
+    // Alone, a client may take any time.
+    visitor& patient = at.connect(at.server);
+    BOOST_TEST(at.ask(patient, beginning, 60s).empty());
+    BOOST_TEST(at.ask(patient, request.substr(beginning.size())) == "+OK\r\n");
+
+    std::vector<visitor*> stalled(12);
+    for (visitor*& each : stalled) {
+        each = &at.connect(at.server);
+    }
+    visitor& other = at.connect(at.server);
+    for (visitor* const each : stalled) {
+        at.ask(*each, beginning, 1ms);
+    }
+    BOOST_TEST(at.ask(patient, request, 500ms).empty());
+    BOOST_TEST(at.ask(other, "PING\r\n" + set_request(300'000), 500ms) == "+PONG\r\n+OK\r\n");
+    // With the full patience for each stalled client, this would take 24 s.
+    BOOST_TEST(at.ask(patient, "", 6s) == "+OK\r\n");
+    for (const visitor* const each : stalled) {
+        BOOST_TEST(
+            each->received.starts_with("-ERR closing the connection: a large request or block has stalled"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_client_that_trickles_a_large_request_counts_as_stalled) {
+    server_options limits;
+    limits.total_request_bytes_max = 100'000;
+    site at({}, limits);
+    visitor& slow = at.connect(at.server);
+    visitor& waiting = at.connect(at.server);
+    const std::string request = set_request(200'000);
+    std::string answer = at.ask(slow, request.substr(0, 1000));
+    BOOST_TEST(at.ask(waiting, request, 10ms).empty());
+    for (int bytes = 0; bytes < 200 && answer.empty(); ++bytes) {
+        answer = at.ask(slow, "v", 30ms);
+    }
+    BOOST_TEST(answer.starts_with("-ERR closing the connection: a large request or block has stalled"));
+    BOOST_TEST(at.ask(waiting, "") == "+OK\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(blocks_that_fill_the_memory_for_requests_together_all_finish) {
+    server_options limits;
+    limits.total_request_bytes_max = 400'000;
+    site at({}, limits);
+    std::vector<visitor*> clients(6);
+    for (visitor*& each : clients) {
+        each = &at.connect(at.server);
+    }
+    const std::string request = set_request(100'000);
+    for (visitor* const each : clients) {
+        // The memory is not held during the WAIT, which never ends.
+        const std::string all = "MULTI\r\n" + repeated(request, 5) + "EXEC\r\nWAIT 9 0\r\n";
+        at.server.here().spawn(send_text(each, all));
+    }
+    at.world.run_for(1s);
+    for (const visitor* const each : clients) {
+        BOOST_TEST(each->received ==
+                   "+OK\r\n" + repeated("+QUEUED\r\n", 5) + "*5\r\n" + repeated("+OK\r\n", 5));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_request_that_is_too_large_for_the_free_memory_is_skipped_and_refused) {
+    constexpr std::size_t limit = 4'000'000;
+    site at({}, {}, net::tls_client_certificates::required, {.memory_max = limit});
+    visitor& client = at.connect(at.server);
+    const std::string refusal =
+        "-OOM command not allowed: this request is too large for the memory that is left "
+        "below 'maxmemory'.\r\n";
+    const std::string large = "$300000\r\n" + std::string(300'000, '*') + "\r\n";
+    const std::string removal = "*4\r\n$3\r\nDEL\r\n" + large + "$1\r\na\r\n" + large;
+    BOOST_TEST(at.ask(client, "SET a 1\r\n") == "+OK\r\n");
+    at.peer.around.memory = 2 * limit;
+    // The parts end inside and around the end of an argument.
+    for (std::size_t split = 300'020; split < 300'028; ++split) {
+        BOOST_TEST(at.ask(client, removal.substr(0, split)).empty());
+        BOOST_TEST(at.ask(client, removal.substr(split) + "EXISTS a\r\n") == refusal + ":1\r\n");
+    }
+    BOOST_TEST(at.ask(client, "MULTI\r\nDEL a\r\n" + removal + "EXEC\r\nEXISTS a\r\n") ==
+               "+OK\r\n+QUEUED\r\n" + refusal +
+                   "-EXECABORT Transaction discarded because of previous errors.\r\n:1\r\n");
+    // This request fits, but its copies would not.
+    at.peer.around.memory = limit;
+    BOOST_TEST(at.ask(client, "*2\r\n$4\r\nECHO\r\n$600000\r\n" + std::string(600'000, 'v') + "\r\n") ==
+               refusal);
 }
 
 BOOST_AUTO_TEST_CASE(the_connections_of_a_deleted_user_are_closed_even_while_they_wait) {

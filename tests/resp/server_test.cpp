@@ -654,26 +654,6 @@ net::task<> sends_without_end_while_it_waits(bench& here) {
     BOOST_TEST(!was_taken);
 }
 
-net::task<> send_large_requests(bench& here) {
-    const std::string part = "*2\r\n$4\r\nECHO\r\n$1000000\r\n" + std::string(600'000, 'x');
-    net::stream first = co_await net::connect(here.door.local_endpoint());
-    co_await first.write(part);
-    co_await first.flush();
-    // The server needs several turns of the loop to read this.
-    for (int sleeps = 0; sleeps < 200; ++sleeps) {
-        co_await net::sleep_for(100us);
-    }
-    net::stream second = co_await net::connect(here.door.local_endpoint());
-    co_await second.write(part);
-    const std::string said = co_await read_to(second, "\r\n");
-    BOOST_TEST(said == "-ERR closing the connection: too many large requests arrive at the same time\r\n");
-    // Small requests are still answered.
-    net::stream third = co_await net::connect(here.door.local_endpoint());
-    co_await third.write("PING\r\n");
-    const std::string answer = co_await read_to(third, "\r\n");
-    BOOST_TEST(answer == "+PONG\r\n");
-}
-
 net::task<> sends_while_it_waits(bench& here) {
     net::stream peer = co_await net::connect(here.door.local_endpoint());
     net::loop& on = co_await net::this_loop();
@@ -783,12 +763,6 @@ BOOST_AUTO_TEST_CASE(clients_that_keep_reading_stay_below_the_total_limit_on_unr
     options.total_backlog_bytes_max = 32UL * 1024 * 1024;
     options.reading_pause_max = 20s;
     on_a_port(many_read_long_pipelines, options);
-}
-
-BOOST_AUTO_TEST_CASE(the_total_size_of_incomplete_requests_is_limited) {
-    server_options options;
-    options.total_request_bytes_max = 1024UL * 1024;
-    on_a_port(send_large_requests, options);
 }
 
 BOOST_AUTO_TEST_CASE(a_protocol_error_reaches_a_client_that_is_still_sending) {

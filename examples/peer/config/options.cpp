@@ -117,6 +117,20 @@ phoenix::replication::member_options complete_member_options(phoenix::replicatio
     return given;
 }
 
+/// Checks the limit, and lowers the limits for clients to their shares of it.
+void apply_memory_max(std::size_t memory_max, server_options& clients) {
+    if (memory_max < memory_max_min || memory_max > std::size_t{1} << 60) {
+        throw std::invalid_argument(fmt::format(
+            "--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found {}", memory_max));
+    }
+    // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
+    const std::size_t one_value = std::min(clients.requests.bulk_bytes_max, memory_max) + (2UL << 20);
+    clients.total_backlog_bytes_max =
+        std::min(clients.total_backlog_bytes_max, std::max(memory_max / 4, one_value));
+    clients.backlog_bytes_max = std::min(clients.backlog_bytes_max, clients.total_backlog_bytes_max);
+    clients.total_request_bytes_max = std::min(clients.total_request_bytes_max, memory_max / 8);
+}
+
 /// A number format (number_options.hpp) that reads whole milliseconds into a count of nanoseconds.
 struct whole_milliseconds : whole_number {
     void parse(const std::string& text, net::nanoseconds::rep& value) const {
@@ -420,9 +434,9 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     bind_number(app, "--memory-max", made.memory_max,
                 "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "
-                "it, commands that add data are refused with -OOM. 0 for no limit",
-                byte_count{})
-        ->capture_default_str();
+                "it, commands that add data are refused with -OOM. 0 for no limit. By default, a third of "
+                "the limit of the control group, if that has one",
+                byte_count{});
     bind_number(app, "--multi-bytes-max", made.multi_bytes_max,
                 "Maximum size of a MULTI block, from 1KiB to 64MiB. Other clients wait while a block runs",
                 byte_count{})
@@ -538,19 +552,11 @@ parsed_options parse_options(int argc, char** argv) {
             throw std::invalid_argument(
                 fmt::format("--multi-bytes-max: expected 1KiB to 64MiB, found {}", made.multi_bytes_max));
         }
+        if (app.count("--memory-max") == 0) {
+            made.memory_max = made.default_memory.emplace(default_memory_max()).bytes;
+        }
         if (made.memory_max != 0) {
-            if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {
-                throw std::invalid_argument(
-                    fmt::format("--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found {}",
-                                made.memory_max));
-            }
-            server_options& all = made.clients;
-            // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
-            const std::size_t one_value =
-                std::min(all.requests.bulk_bytes_max, made.memory_max) + (2UL << 20);
-            all.total_backlog_bytes_max =
-                std::min(all.total_backlog_bytes_max, std::max(made.memory_max / 4, one_value));
-            all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
+            apply_memory_max(made.memory_max, made.clients);
         }
         if (app.count("--data") > 0 && made.data.empty()) {
             throw std::invalid_argument("--data: expected the path of a directory, found an empty text");

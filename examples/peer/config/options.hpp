@@ -8,6 +8,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include <peer/config/control_group.hpp>
 #include <peer/server/client_ports.hpp>
 #include <peer/server/server.hpp>
 
@@ -54,6 +55,8 @@ struct peer_options {
     std::size_t presence_bytes = phoenix::replication::presence_options().own_bytes_max;
     std::size_t memory_max = 0;           ///< 0: no limit
     std::chrono::milliseconds lag_max{0}; ///< 0: no limit
+    /// The origin of `memory_max`, unless --memory-max was given.
+    std::optional<memory_choice> default_memory;
     std::chrono::milliseconds transfer_after{1000};
     std::size_t updates_kept = 1000;
     phoenix::replication::recording_options recording;

@@ -167,7 +167,7 @@ bool raft_connection::can_overlap(arguments request) const {
     return bytes < logged_read_bytes_max && !client_.allows_stale_reads;
 }
 
-net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
+net::task<> raft_connection::execute(arguments request, reply_writer& reply, time_share::user* share) {
     const std::size_t begin = reply.size();
     try {
         const command& what = *client_.last;
@@ -177,7 +177,7 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
                    owes_replies()) {
             co_await propose(what, request);
         } else {
-            co_await read(request, reply);
+            co_await read(request, reply, share);
         }
     } catch (...) {
         reply_failure(reply, begin, describe_raft_failure);
@@ -277,7 +277,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
     }
 }
 
-net::task<> raft_connection::read(arguments request, reply_writer& reply) {
+net::task<> raft_connection::read(arguments request, reply_writer& reply, time_share::user* share) {
     if (client_.allows_stale_reads) {
         co_await group_.allow_stale_read();
         keys_.read(request, std::chrono::microseconds(node_.cluster_time()), reply);
@@ -290,6 +290,11 @@ net::task<> raft_connection::read(arguments request, reply_writer& reply) {
     if (!caught_up_to_ || !group_.is_readable() || group_.applied() < *caught_up_to_) {
         co_await replication::or_throw(group_.catch_up());
         caught_up_to_ = group_.applied();
+        // The reads of all clients share one round trip, and so resume in the same turn.
+        if (share != nullptr && !client_.last->is_quick() && share->is_contended()) {
+            co_await share->wait();
+            co_await group_.allow_stale_read(); // this peer may have begun to restore a snapshot
+        }
         now = std::max(now, confirmed_time(node_));
     }
     if (keys_.has_expired(now, request.subspan(1))) {

@@ -10,6 +10,7 @@
 
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_keys.hpp>
+#include <peer/protocol/time_share.hpp>
 
 #include <cstddef>
 #include <deque>
@@ -47,8 +48,9 @@ public:
     [[nodiscard]] bool can_overlap(arguments request) const;
 
     /// Answers or proposes a request for which the executor has returned `agree`. `request` must stay valid until the
-    /// task ends.
-    [[nodiscard]] net::task<> execute(arguments request, reply_writer& reply);
+    /// task ends. A slow read waits for `share`, unless that is null.
+    [[nodiscard]] net::task<> execute(arguments request, reply_writer& reply,
+                                      time_share::user* share = nullptr);
 
     /// Waits for the oldest reply that is owed, and writes it. A cancelled wait skips nothing.
     [[nodiscard]] net::task<> reply_next(reply_writer& reply);
@@ -66,7 +68,7 @@ private:
         std::vector<const command*> block;
     };
 
-    [[nodiscard]] net::task<> read(arguments request, reply_writer& reply);
+    [[nodiscard]] net::task<> read(arguments request, reply_writer& reply, time_share::user* share);
     [[nodiscard]] net::task<> watch(arguments request, reply_writer& reply);
     [[nodiscard]] net::task<> propose(const command& what, arguments request);
     /// Returns the request for a command, or for the block of an EXEC. Adds the estimated reply to `reply_bytes`.

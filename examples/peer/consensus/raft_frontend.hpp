@@ -41,8 +41,8 @@ public:
     [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
 
     /// See answer_spanning().
-    [[nodiscard]] net::task<> span(const call& request, placed_connection* placed) {
-        return answer_spanning(group_, keys_, placed, request);
+    [[nodiscard]] net::task<> span(const call& request, placed_connection* placed, time_share::user& share) {
+        return answer_spanning(group_, keys_, placed, share, request);
     }
 
     [[nodiscard]] raft_copies& copies() noexcept { return copies_; }

@@ -1,7 +1,5 @@
 #include <peer/consensus/spanning_requests.hpp>
 
-#include <phoenix/net/turn_budget.hpp>
-
 #include <peer/commands/command_options.hpp>
 #include <peer/commands/raft_call.hpp>
 #include <peer/consensus/raft_connection.hpp>
@@ -39,8 +37,9 @@ constexpr std::size_t placed_page_max = 16'384;
 class spanning_request {
 public:
     spanning_request(raft::group group, const raft_keyspace& keys, placed_connection* placed,
-                     const call& request)
-        : group_(group), keys_(keys), placed_(placed), call_(request), what_(*request.client.last) {}
+                     time_share::user& share, const call& request)
+        : group_(group), keys_(keys), placed_(placed), share_(share), call_(request),
+          what_(*request.client.last) {}
 
     [[nodiscard]] net::task<> answer() {
         uses_group_ = needs_group();
@@ -123,6 +122,11 @@ private:
             co_return;
         }
         co_await replication::or_throw(group_.catch_up());
+        // The reads of all clients share one round trip, and so resume in the same turn.
+        if (share_.is_contended()) {
+            co_await share_.wait();
+            co_await group_.allow_stale_read();
+        }
         const keyspace& ordinary = call_.owner.keys();
         const std::chrono::milliseconds now(ordinary.clock().now());
         if (!ordinary.is_time_provisional() && keys_.has_expired(now)) {
@@ -153,14 +157,14 @@ private:
         outcome done = call_.owner.run_locally(call_.client, request, reply);
         call_.client.is_last_write_placed = has_placed_part;
         while (done.what == outcome::kind::pause) {
-            co_await net::next_turn();
+            co_await share_.pause();
             done = call_.owner.resume(call_.client, reply);
         }
     }
 
     /// Lets other clients be served. Meanwhile, this peer may begin to restore a snapshot.
     [[nodiscard]] net::task<> pause() {
-        co_await net::next_turn();
+        co_await share_.pause();
         if (uses_group_) {
             co_await group_.allow_stale_read();
         }
@@ -527,6 +531,7 @@ private:
     raft::group group_;
     const raft_keyspace& keys_;
     placed_connection* placed_;
+    time_share::user& share_;
     call call_;
     const command& what_;
     bool uses_group_ = false;
@@ -537,12 +542,12 @@ private:
 } // namespace
 
 net::task<> answer_spanning(raft::group group, const raft_keyspace& keys, placed_connection* placed,
-                            call request) {
+                            time_share::user& share, call request) {
     const std::size_t begin = request.reply.size();
     if (request.client.last->has(command_flag::write)) {
         request.client.is_last_write_placed = false;
     }
-    spanning_request both(group, keys, placed, request);
+    spanning_request both(group, keys, placed, share, request);
     try {
         co_await both.answer();
     } catch (...) {

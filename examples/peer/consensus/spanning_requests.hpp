@@ -11,12 +11,13 @@
 #include <peer/commands/command.hpp>
 #include <peer/keyspace/raft_keyspace.hpp>
 #include <peer/placed/placed_connection.hpp>
+#include <peer/protocol/time_share.hpp>
 
 namespace resp {
 
 /// Answers a request whose outcome was outcome::kind::span. Errors become the reply. `keys` is the state of `group`.
 /// `placed` is null if there are no placed keys.
 [[nodiscard]] net::task<> answer_spanning(raft::group group, const raft_keyspace& keys,
-                                          placed_connection* placed, call request);
+                                          placed_connection* placed, time_share::user& share, call request);
 
 } // namespace resp

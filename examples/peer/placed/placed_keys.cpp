@@ -2,6 +2,9 @@
 
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/commands/command.hpp>
+#include <peer/protocol/time_share.hpp>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -15,7 +18,7 @@ namespace resp {
 
 namespace {
 
-/// A series ends early once its replies have this size.
+/// A series ends early once its replies have this size, or once it has taken time_share::length.
 constexpr std::size_t series_bytes_max = 64UL * 1024;
 
 /// The keys in one copy of a shard, and their clock.
@@ -25,6 +28,8 @@ public:
         : loop_(here), objects_(objects), keys_(objects, *this) {}
 
     [[nodiscard]] keyspace& keys() noexcept { return keys_; }
+
+    [[nodiscard]] net::loop& owner() const noexcept { return loop_; }
 
     [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us) override {
         stable_time_ = stable_us / 1000;
@@ -83,12 +88,18 @@ replication::operation_effect placed_keys::carry_out(const replication::operatio
         out.write_raw(std::as_bytes(std::span(reply.bytes())));
     } else {
         std::vector<std::vector<std::string>> series = std::exchange(wanted.commands, {});
+        net::driver& clock = static_cast<shard_keys&>(*input.companion).owner().backend();
+        const net::monotonic_time ends = clock.now() + time_share::length;
         for (auto next = series.begin(); next != series.end() && out.size() < series_bytes_max; ++next) {
+            const command* const what = next->empty() ? nullptr : find_command(next->front());
             wanted.commands.clear();
             wanted.commands.push_back(std::move(*next));
             reply.clear();
             run_->run_on_shard(keys, wanted, reply);
             out.write_string(reply.bytes());
+            if (what != nullptr && !what->is_quick() && clock.now() >= ends) {
+                break;
+            }
         }
     }
     // A write without effect may rely on an earlier one that is not on disk yet.

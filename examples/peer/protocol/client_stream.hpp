@@ -66,6 +66,14 @@ public:
 
     [[nodiscard]] net::task<> write(std::string_view text) { return write(std::as_bytes(std::span(text))); }
 
+    [[nodiscard]] net::task<> flush() {
+        if (plain() != nullptr) {
+            co_await plain()->flush();
+        } else {
+            co_await secure().flush();
+        }
+    }
+
     [[nodiscard]] net::task<> shutdown_send() {
         return plain() != nullptr ? plain()->shutdown_send() : secure().shutdown_send();
     }

@@ -62,6 +62,15 @@ struct command {
         return first_key == 0 && (has(command_flag::read_only) || has(command_flag::write));
     }
 
+    /// True if the time of the command follows from the sizes of its request and its reply. Other commands are timed.
+    [[nodiscard]] bool is_quick() const noexcept {
+        if (!has(command_flag::fast)) {
+            return name == "set" || name == "setex" || name == "psetex";
+        }
+        // Redis calls these fast, but their time grows with the stored value, or with the number of subscribers.
+        return name != "append" && name != "unlink" && !name.ends_with("publish");
+    }
+
     /// `count` includes the name.
     [[nodiscard]] bool accepts(std::size_t count) const noexcept {
         return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;

@@ -37,6 +37,9 @@ public:
     /// The number of bytes that were taken for the request in progress.
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
+    /// The number of bytes that the argument in progress still lacks.
+    [[nodiscard]] std::size_t missing() const noexcept { return builder_.missing(); }
+
     /// Ends the request in progress, and stores views of its large arguments in `arguments`.
     void complete(std::span<std::string_view> arguments);
 

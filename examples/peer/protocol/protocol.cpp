@@ -144,6 +144,7 @@ request_parser::outcome request_parser::next() {
         give_back(held_);
         large_ = large_arguments(nullptr);
         input_ = {};
+        in_bulk_ = false;
         begin_ = position_ = 0;
         return outcome::error;
     }
@@ -208,14 +209,39 @@ void request_parser::hold() {
         // Each reallocation copies `held_`, so the capacity grows by a large factor. Reserving the full announced size
         // at once could waste memory on bytes that never arrive.
         constexpr std::size_t growth = 8;
-        held_.reserve(std::min(position_ + bulk_size_ + 2, kept_bytes + growth * held_.size()));
+        if (bulk_size_ < crdt::large_value_bytes) { // a larger string soon moves to a buffer of its own
+            held_.reserve(std::min(position_ + bulk_size_ + 2, kept_bytes + growth * held_.size()));
+        }
     }
     input_ = held_;
+}
+
+std::size_t request_parser::missing_bytes() const noexcept {
+    return in_bulk_ ? large_.missing() + bulk_size_ - std::min(bulk_size_, held_.size() - position_) : 0;
+}
+
+std::size_t request_parser::discard() {
+    if (!in_array_) {
+        return 0;
+    }
+    const std::size_t missing = missing_bytes();
+    // The rest of a string then looks like an empty string.
+    const std::size_t arrived = in_bulk_ ? std::min(bulk_size_, held_.size() - position_) : 0;
+    held_.erase(0, position_ + arrived);
+    held_.shrink_to_fit();
+    input_ = held_;
+    position_ = bulk_size_ = 0;
+    give_back(pieces_);
+    large_ = large_arguments(large_.buffers());
+    return missing;
 }
 
 void request_parser::begin_large() {
     large_.begin(pieces_.size(), bulk_size_);
     held_.erase(position_, large_.take(std::string_view(held_).substr(position_)));
+    if (held_.size() < kept_bytes) {
+        held_.shrink_to_fit();
+    }
     bulk_size_ = 0;
 }
 

@@ -82,6 +82,13 @@ public:
 
     [[nodiscard]] std::size_t held_bytes() const noexcept { return held_.size() + large_.bytes(); }
 
+    /// The number of bytes that the incomplete request has announced but not sent. Call this after `outcome::more`.
+    [[nodiscard]] std::size_t missing_bytes() const noexcept;
+
+    /// Frees the incomplete request, after `outcome::more`. Returns the number of bytes that the caller must skip before
+    /// it feeds more. next() still returns the request at its end, but with meaningless arguments.
+    [[nodiscard]] std::size_t discard();
+
     /// The buffers of the large arguments that arrived in several pieces.
     [[nodiscard]] const large_arguments& large() const noexcept { return large_; }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <iterator>
 #include <new>
 #include <utility>
 
@@ -31,14 +32,29 @@ void reply_backlog::unmap::operator()(char* block) const noexcept {
 void reply_backlog::leave_pool() noexcept {
     if (backlog_pool* const left = std::exchange(pool_, nullptr)) {
         left->bytes_ -= bytes_;
+        left->mapped_bytes_ -= mapped_bytes_;
         left->all_.erase(index_);
+    }
+    // The memory is needed at once: a publisher may fill the pool again before this backlog is destroyed.
+    if (is_value_next()) {
+        values_.erase(std::next(values_.begin()), values_.end());
+        blocks_.clear();
+        begin_ = copied_ = 0;
+        set_bytes(values_.front().bytes.size() - values_.front().sent);
+    } else if (!empty()) {
+        copied_ = front().size();
+        values_.clear();
+        blocks_.erase(std::next(blocks_.begin()), blocks_.end());
+        set_bytes(copied_);
     }
 }
 
 void reply_backlog::set_bytes(std::size_t bytes) noexcept {
     if (pool_ != nullptr) {
         pool_->bytes_ = pool_->bytes_ - bytes_ + bytes;
+        pool_->mapped_bytes_ = pool_->mapped_bytes_ - mapped_bytes_ + begin_ + copied_;
     }
+    mapped_bytes_ = begin_ + copied_;
     bytes_ = bytes;
 }
 
@@ -86,22 +102,22 @@ std::string_view reply_backlog::front() const noexcept {
 
 void reply_backlog::pop(std::size_t bytes) noexcept {
     PHOENIX_ASSERT(bytes <= front().size(), "expected to drop no more than front() has");
-    set_bytes(bytes_ - bytes);
     if (is_value_next()) {
         shared_value& value = values_.front();
         value.sent += bytes;
         if (value.sent == value.bytes.size()) {
             values_.pop_front();
         }
-        return;
+    } else {
+        begin_ += bytes;
+        copied_ -= bytes;
+        popped_ += bytes;
+        if (begin_ == block_bytes || copied_ == 0) {
+            blocks_.pop_front();
+            begin_ = 0;
+        }
     }
-    begin_ += bytes;
-    copied_ -= bytes;
-    popped_ += bytes;
-    if (begin_ == block_bytes || copied_ == 0) {
-        blocks_.pop_front();
-        begin_ = 0;
-    }
+    set_bytes(bytes_ - bytes);
 }
 
 } // namespace resp

@@ -38,6 +38,11 @@ public:
 
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
+    /// The sum of reply_backlog::mapped_bytes().
+    [[nodiscard]] std::size_t mapped_bytes() const noexcept { return mapped_bytes_; }
+
+    [[nodiscard]] const std::list<reply_backlog*>& backlogs() const noexcept { return all_; }
+
     [[nodiscard]] bool is_full() const noexcept { return bytes_ > bytes_max_; }
 
     /// True if the other backlogs alone exceed the limit.
@@ -51,6 +56,7 @@ private:
 
     const std::size_t bytes_max_;
     std::size_t bytes_ = 0;
+    std::size_t mapped_bytes_ = 0;
     std::list<reply_backlog*> all_;
 };
 
@@ -83,7 +89,11 @@ public:
 
     [[nodiscard]] bool is_full() const noexcept { return bytes_ > bytes_max_; }
 
-    /// Stops counting towards the pool's limit. For a backlog that is about to be destroyed, but may still be in use.
+    /// The resident memory of the blocks. The heap's statistics do not count it.
+    [[nodiscard]] std::size_t mapped_bytes() const noexcept { return mapped_bytes_; }
+
+    /// Stops counting towards the pool's limit, and drops all replies behind front(). For a backlog that is about to be
+    /// destroyed, but whose front() may still be in use.
     void leave_pool() noexcept;
 
     [[nodiscard]] bool is_in_pool() const noexcept { return pool_ != nullptr; }
@@ -107,12 +117,14 @@ private:
         return !values_.empty() && values_.front().after == popped_;
     }
 
+    /// Updates the counts, after `begin_` and `copied_` have changed.
     void set_bytes(std::size_t bytes) noexcept;
 
     backlog_pool* pool_;
     const std::size_t bytes_max_;
     const std::list<reply_backlog*>::iterator index_;
     std::size_t bytes_ = 0;
+    std::size_t mapped_bytes_ = 0;
     std::deque<std::unique_ptr<char, unmap>> blocks_;
     /// Position of the first byte in the first block.
     std::size_t begin_ = 0;

@@ -20,11 +20,13 @@
 #include <peer/placed/placed_connection.hpp>
 #include <peer/protocol/client_stream.hpp>
 #include <peer/protocol/scope_guard.hpp>
+#include <peer/protocol/time_share.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <peer/server/admission.hpp>
 #include <peer/server/client_certificates.hpp>
 #include <peer/server/linger.hpp>
 #include <peer/server/reply_backlog.hpp>
+#include <peer/server/request_pool.hpp>
 
 #include <fmt/format.h>
 
@@ -35,6 +37,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 
 #include <poll.h>
@@ -56,11 +59,6 @@ static_assert(queued_bytes_max < crdt::large_value_bytes, "only the backlog can 
 /// Writing a larger part might have to wait for a slow client.
 constexpr std::size_t copied_at_once = 8UL * 1024;
 
-/// A client gets at most this many units of work (about 0.5 ms) before other clients get a turn. A unit is one argument
-/// of a request, or `bytes_a_unit` bytes of replies.
-constexpr std::size_t slice_units = 1024;
-constexpr std::size_t bytes_a_unit = 2048;
-
 /// Number of bytes that are read from a client, and sent from its backlog, in one turn of the loop.
 constexpr std::size_t bytes_a_turn = 256UL * 1024;
 
@@ -68,6 +66,16 @@ constexpr std::size_t bytes_a_turn = 256UL * 1024;
 /// link sends more bytes of large values per turn than this limit allows, so even many writers cannot outrun the links.
 constexpr std::size_t long_request_bytes = 32UL * 1024;
 constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
+
+/// A client with a large request counts as stalled unless it sends this much within request_pool::patience().
+constexpr std::size_t progress_bytes = 64UL * 1024;
+
+/// A client with at most this much unread output is not disconnected for the sake of memory.
+constexpr std::size_t small_output_bytes = 8UL * 1024;
+
+/// Maximum time for which a large request waits for memory to be freed, and the pause between two checks of the memory.
+constexpr net::nanoseconds memory_wait_max = 50ms;
+constexpr net::nanoseconds memory_poll_interval = 10ms;
 
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
@@ -83,6 +91,41 @@ constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 /// Each port accepts this many connections beyond its limits, for clients that are being refused or evicted.
 constexpr std::size_t surplus_max = 16;
 
+/// Bounds that follow from executor_options::memory_max. The data alone may fill that limit, and clients must still be
+/// able to read, delete and publish then. So their buffers may exceed it, but only by fixed parts.
+struct memory_bounds {
+    [[nodiscard]] bool is_limited() const noexcept { return limit != 0; }
+
+    /// A request or a MULTI block up to this size never waits for memory. Each client may hold a few times as much.
+    [[nodiscard]] std::size_t small_request() const noexcept {
+        constexpr std::size_t largest = 64UL * 1024;
+        return is_limited() ? std::min(limit / 1024, largest) : largest;
+    }
+
+    /// A request up to this size is never refused here.
+    [[nodiscard]] std::size_t assured_request() const noexcept { return limit / 32; }
+
+    /// No client is disconnected for the sake of memory while all unread output has at most this size.
+    [[nodiscard]] std::size_t assured_output() const noexcept { return limit / 32; }
+
+    /// The used memory up to which requests may grow, and output may stay unread.
+    [[nodiscard]] std::size_t with_buffers() const noexcept { return limit + limit / 16; }
+
+    /// The used memory up to which a request may be copied in order to run it.
+    [[nodiscard]] std::size_t with_copies() const noexcept { return limit + limit / 6; }
+
+    std::size_t limit;
+};
+
+/// Returns the work of a request in the units of time_share. `what` is null for an unknown command.
+[[nodiscard]] std::size_t units_of(const command* what, std::span<const std::string_view> request) noexcept {
+    return what == nullptr || what->is_quick() ? request.size() : time_share::timed_units;
+}
+
+[[nodiscard]] const command* command_of(std::span<const std::string_view> request) noexcept {
+    return request.empty() ? nullptr : find_command(request[0]);
+}
+
 /// State shared by all connections of all ports.
 struct service {
     executor& run;
@@ -95,13 +138,15 @@ struct service {
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
     net::turn_budget long_requests;
+    time_share time;
     /// Clients take turns in using `long_requests`. Only the one with the permit wakes up in each turn of the loop.
     net::semaphore long_request_line{1};
     /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
     net::semaphore visits{4};
     backlog_pool backlogs{options.total_backlog_bytes_max};
-    /// The size of the incomplete requests and MULTI blocks of all clients that have logged in.
-    std::size_t request_bytes = 0;
+    /// Set while has_large_backlogs() may be true.
+    net::event has_backlogs = {};
+    request_pool requests{options.total_request_bytes_max};
     /// The size of the messages that have arrived for subscribers, and are not in `backlogs` yet.
     std::size_t message_bytes = 0;
     admission entrance{run, options};
@@ -114,12 +159,25 @@ struct service {
         return message_bytes + backlogs.bytes() > options.total_backlog_bytes_max;
     }
 
+    [[nodiscard]] memory_bounds memory() const noexcept { return {run.options().memory_max}; }
+
+    [[nodiscard]] bool has_large_backlogs() const noexcept {
+        return memory().is_limited() && backlogs.mapped_bytes() > memory().assured_output();
+    }
+
+    /// True if the memory of incomplete requests makes other requests wait, or gets writes refused.
+    [[nodiscard]] bool needs_request_memory() const {
+        return requests.has_waiting() ||
+               (memory().is_limited() && requests.bytes() > memory().assured_request() &&
+                run.peers().used_memory() > memory().limit);
+    }
+
     void write_metrics(replication::telemetry::metric_writer& out) const {
         auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
         auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
         used.add({{"buffer", "replies"}}, backlogs.bytes());
         limit.add({{"buffer", "replies"}}, options.total_backlog_bytes_max);
-        used.add({{"buffer", "requests"}}, request_bytes);
+        used.add({{"buffer", "requests"}}, requests.bytes());
         limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
         out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
         entrance.write_metrics(out);
@@ -204,7 +262,6 @@ public:
     connection& operator=(const connection&) = delete;
 
     ~connection() {
-        all_.request_bytes -= request_bytes_;
         all_.message_bytes -= message_bytes_;
         all_.run.remove(state_);
         if (!is_in_pool()) {
@@ -215,21 +272,40 @@ public:
     /// Serves the client until it leaves or is disconnected. The tasks that send its replies run in `senders`.
     net::task<> talk(net::scope& senders);
 
+    /// If memory is short, disconnects the subscribers and stalled clients that leave the most output unread.
+    static void shed_output(service& all);
+
 private:
+    /// The size of the incomplete request, including its announced bytes, and of the MULTI block.
+    [[nodiscard]] std::size_t request_bytes() const noexcept;
+    /// Waits for memory for a large request or block, and reads more of it. Returns nothing if the client has stalled.
+    net::task<std::optional<std::span<const std::byte>>> read_large();
+    /// Returns true once the used memory, plus `added`, is at most `bound`; false if that takes too long.
+    net::task<bool> wait_for_memory(std::size_t added, std::size_t bound);
+    /// Returns true if there is memory to run the current request. Otherwise, writes an error as its reply.
+    net::task<bool> admit_large();
+    /// Estimates the memory for the copies that running the current request makes; 0 if it is never refused.
+    [[nodiscard]] std::size_t bytes_to_copy() const;
+    /// Ends the reservation after a request, unless a large block still needs it.
+    void release_room();
+    /// Frees the incomplete request and the block, since ending the connection may take a long time.
+    void free_request();
+    /// Frees the client's MULTI block, if any, and lets its EXEC fail.
+    void fail_block();
     /// Reads from a client that was refused during loading. Returns no bytes if the client has left or stays silent.
     net::task<std::span<const std::byte>> read_refused();
     /// Waits until the limit for long requests allows this client to handle `bytes` more bytes in the current turn.
     net::task<> wait_for_share(std::size_t bytes);
     /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
     net::task<bool> execute();
+    /// Completes a request that the executor has not answered. Returns false if the connection must be closed.
+    net::task<bool> finish_request(outcome done);
     /// Adapts the limits to a new login. Returns false if the connection must be closed.
     bool apply_login();
     /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be
     /// closed.
     net::task<bool> answer(const outcome& asked);
     net::task<bool> await_reply(const outcome& asked);
-    /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
-    bool count_request();
     /// Answers or proposes a request that needs the Raft group.
     net::task<> agree(outcome::kind what);
 
@@ -301,7 +377,19 @@ private:
     /// True if the client's next request should wait, so that replies are not made faster than they are sent.
     [[nodiscard]] bool is_ahead() const noexcept {
         return bytes() > all_.options.backlog_bytes_max / 16 ||
-               (!empty() && all_.backlogs.bytes() > all_.options.total_backlog_bytes_max / 2);
+               (!empty() && (all_.backlogs.bytes() > all_.options.total_backlog_bytes_max / 2 ||
+                             all_.has_large_backlogs()));
+    }
+
+    /// The memory of the output that the client has not read, without the values that it shares with the keys.
+    [[nodiscard]] std::size_t output_bytes() const noexcept {
+        return message_bytes_ + mapped_bytes() + peer_.queued_bytes();
+    }
+
+    /// True if waiting cannot stop the output from piling up. Other clients are slowed down by is_ahead() instead.
+    [[nodiscard]] bool is_unchecked() const noexcept {
+        return state_.has_subscriptions() ||
+               (is_sending_ && loop_.now() >= sent_at_ + all_.options.reading_pause_max);
     }
 
     /// Waits while is_ahead() is true, unless the client stops reading.
@@ -312,7 +400,9 @@ private:
     net::task<> close();
     /// Ends the connection's tasks, and drops unread replies. The destructor then resets the connection. Resetting it
     /// here would free the receive buffer, to which the suspended tasks still refer.
-    void drop();
+    void drop(std::string_view key, const std::string& why);
+    /// Calls drop() for the client with the largest backlog.
+    void drop_as_largest();
     /// Ends the connection's tasks in a later step of the loop.
     void abort(const char* why);
     /// Like abort(), but also keeps further requests from being executed until then.
@@ -334,8 +424,16 @@ private:
     std::unique_ptr<raft_connection> raft_;
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;
-    std::size_t request_bytes_ = 0;
-    std::size_t slice_ = 0;
+    time_share::user time_{all_.time};
+    /// Empty unless the request in progress, together with the block, is large.
+    request_pool::reservation room_{all_.requests};
+    /// The time that the client has taken for its last `received_bytes_`, which stay below `progress_bytes`.
+    net::nanoseconds receiving_time_{0};
+    std::size_t received_bytes_ = 0;
+    /// True if the request in progress was refused. The rest of it is dropped as it arrives, so that the connection
+    /// stays usable.
+    bool is_discarding_ = false;
+    std::size_t bytes_to_skip_ = 0;
     std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
     net::monotonic_time sent_at_;  ///< when the sending of the backlog began, or last made progress
     net::event has_sent_;
@@ -363,7 +461,12 @@ net::task<> connection::talk(net::scope& senders) {
         if (message_bytes_ > 0) [[unlikely]] {
             start_forwarding();
         }
-        if (met_loading_ && !state_.has_subscriptions()) [[unlikely]] {
+        bool has_stalled = false;
+        if (request_bytes() > all_.memory().small_request()) [[unlikely]] {
+            const std::optional<std::span<const std::byte>> part = co_await read_large();
+            has_stalled = !part;
+            data = part.value_or(data);
+        } else if (met_loading_ && !state_.has_subscriptions()) [[unlikely]] {
             data = co_await read_refused();
         } else if (plain_ != nullptr) {
             data = co_await plain_->read_some();
@@ -374,9 +477,16 @@ net::task<> connection::talk(net::scope& senders) {
         if (is_forwarding_) [[unlikely]] {
             co_await has_forwarded_.wait();
         }
+        if (has_stalled) [[unlikely]] {
+            constexpr std::string_view why = "a large request or block has stalled, and its memory is needed";
+            warn("stalled_request", fmt::format("disconnecting client {}: {}", state_.address, why));
+            reply_last_error(fmt::format("ERR closing the connection: {}", why));
+            break;
+        }
         if (data.empty()) {
             state_.presence.clear();
             state_.subscriptions = nullptr;
+            free_request();
             // The client may have closed only its sending side, and may still be waiting for replies.
             co_await senders.join();
             co_return;
@@ -393,21 +503,24 @@ net::task<> connection::talk(net::scope& senders) {
             co_await net::next_turn();
         }
     }
+    free_request();
     state_.presence.clear();
     state_.subscriptions = nullptr;
     if (state_.needs_commit && all_.options.commits_writes) {
         co_await commit();
     }
-    // Frees the memory of an incomplete request, since close() may wait for a long time.
-    requests_ = request_parser(all_.options.requests);
-    state_.block = nullptr;
-    count_request();
     co_await close();
 }
 
 void connection::feed(std::span<const std::byte> data) {
     all_.run.traffic().received_bytes += data.size();
     state_.heard = all_.run.peers().uptime();
+    time_.spend_bytes(data.size());
+    if (bytes_to_skip_ > 0) [[unlikely]] {
+        const std::size_t skipped = std::min(bytes_to_skip_, data.size());
+        bytes_to_skip_ -= skipped;
+        data = data.subspan(skipped);
+    }
     requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
     if (raft_ != nullptr) {
         raft_->require_catch_up();
@@ -444,7 +557,7 @@ net::task<bool> connection::execute() {
     while (all_.run.is_loading() && loop_.now() < all_.opening_until) [[unlikely]] {
         co_await net::sleep_for(loading_pause);
     }
-    for (;;) {
+    for (bool has_executed = false;; has_executed = true) {
         if (state_.login.has_changed && !apply_login()) [[unlikely]] {
             co_return false;
         }
@@ -462,11 +575,12 @@ net::task<bool> connection::execute() {
                 co_return false;
             }
         }
+        if (room_.bytes() > 0 && has_executed) [[unlikely]] {
+            release_room();
+        }
         if (next == request_parser::outcome::more) {
-            if (!count_request()) [[unlikely]] {
-                reply_last_error(
-                    "ERR closing the connection: too many large requests arrive at the same time");
-                co_return false;
+            if (is_discarding_) [[unlikely]] {
+                bytes_to_skip_ += requests_.discard();
             }
             met_loading_ = all_.run.is_loading();
             if (met_loading_) [[unlikely]] {
@@ -481,46 +595,63 @@ net::task<bool> connection::execute() {
         if (is_ahead()) [[unlikely]] {
             co_await wait_for_reader();
         }
-        if (slice_ >= slice_units) {
-            slice_ = 0;
-            co_await net::next_turn();
+        if (room_.bytes() > 0 || is_discarding_) [[unlikely]] {
+            const bool is_admitted = co_await admit_large();
+            if (!is_admitted) {
+                continue;
+            }
+        }
+        const std::span<const std::string_view> request = requests_.arguments();
+        if (time_.is_contended() && time_.must_wait(units_of(command_of(request), request))) [[unlikely]] {
+            co_await time_.wait();
         }
         if (message_bytes_ > 0) [[unlikely]] {
             take_messages();
         }
-        slice_ += requests_.arguments().size();
         all_.run.prefetch(requests_.fresh());
-        outcome done = all_.run.execute(state_, requests_.arguments(), next_reply());
+        const bool was_in_block = state_.block != nullptr;
+        const outcome done = all_.run.execute(state_, request, next_reply());
+        // After an EXEC, client_state::last is the last command of the block.
+        const bool has_ended_block = was_in_block && state_.block == nullptr;
+        const std::size_t units = has_ended_block ? time_share::timed_units : units_of(state_.last, request);
         if (raft_ != nullptr && done.what != outcome::kind::agree) {
             raft_->require_catch_up();
         }
-        while (done.what == outcome::kind::pause) {
-            co_await net::next_turn();
-            done = all_.run.resume(state_, reply_);
-        }
-        if (done.what == outcome::kind::close) {
-            co_return false;
-        }
-        if (done.what == outcome::kind::foreign) {
-            warn("http", "disconnecting client " + state_.address +
-                             ": it speaks HTTP, so a web page may be trying to write to this peer");
-            reply_.clear();
-            co_return false;
-        }
         if (done.what == outcome::kind::place) {
-            placed()->accept(requests_.arguments(), next_reply());
+            placed()->accept(request, next_reply());
         } else if (done.what != outcome::kind::done) {
-            const bool goes_on = co_await answer(done);
+            const bool goes_on = co_await finish_request(done);
             if (!goes_on) {
                 co_return false;
             }
         }
+        time_.spend(units);
         if (reply_.size() >= flush_bytes) {
             const bool has_room = co_await flush();
             if (!has_room) {
                 co_return false;
             }
         }
+    }
+}
+
+net::task<bool> connection::finish_request(outcome done) {
+    while (done.what == outcome::kind::pause) {
+        co_await time_.pause();
+        done = all_.run.resume(state_, reply_);
+    }
+    switch (done.what) {
+    case outcome::kind::done:
+        co_return true;
+    case outcome::kind::close:
+        co_return false;
+    case outcome::kind::foreign:
+        warn("http", "disconnecting client " + state_.address +
+                         ": it speaks HTTP, so a web page may be trying to write to this peer");
+        reply_.clear();
+        co_return false;
+    default:
+        co_return co_await answer(done);
     }
 }
 
@@ -579,16 +710,139 @@ net::task<bool> connection::await_reply(const outcome& asked) {
     }
 }
 
-bool connection::count_request() {
-    // Clients with small requests are always served.
-    constexpr std::size_t small = 64UL * 1024;
-    static_assert(anonymous_request_limits.request_bytes_max <= small);
+std::size_t connection::request_bytes() const noexcept {
+    // Requests before a login do not count, since they could otherwise make other clients wait.
+    if (state_.login.user->is_anonymous()) {
+        return 0;
+    }
+    const std::size_t held = requests_.held_bytes();
     const std::size_t queued = state_.block != nullptr ? state_.block->held_bytes() : 0;
-    // Requests before a login do not count, since they could otherwise get other clients disconnected.
-    const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes() + queued;
-    all_.request_bytes += held - request_bytes_;
-    request_bytes_ = held;
-    return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
+    return queued + (held > 0 ? held + requests_.missing_bytes() : 0);
+}
+
+net::task<std::optional<std::span<const std::byte>>> connection::read_large() {
+    if (room_.bytes() == 0) {
+        receiving_time_ = 0ns;
+        received_bytes_ = 0;
+    }
+    if (const std::size_t needed = request_bytes(); !room_.try_resize(needed)) {
+        co_await watching_presence(room_.resize(needed));
+    }
+    // Only the bytes that have arrived count, since memory may be freed before the others do.
+    if (const memory_bounds memory = all_.memory();
+        memory.is_limited() && requests_.held_bytes() > memory.assured_request()) {
+        const bool has_memory = co_await wait_for_memory(0, memory.with_buffers());
+        if (!has_memory) {
+            is_discarding_ = true;
+            bytes_to_skip_ = requests_.discard();
+            fail_block();
+            room_.release();
+            co_return co_await peer_.read_some();
+        }
+    }
+    for (;;) {
+        const net::monotonic_time began = loop_.now();
+        const auto data = co_await try_within(peer_.read_some(), poll_interval);
+        // A longer time means that this peer was busy or paused, which is not the client's fault.
+        receiving_time_ += std::min(loop_.now() - began, poll_interval);
+        received_bytes_ += data ? data->size() : 0;
+        if (received_bytes_ >= progress_bytes) {
+            receiving_time_ = 0ns;
+            received_bytes_ = 0;
+        }
+        // The bytes that have just arrived may complete the request, so a single late part is no stall.
+        const net::nanoseconds patience = (data ? 2 : 1) * all_.requests.patience();
+        if (receiving_time_ >= patience && all_.needs_request_memory()) {
+            all_.requests.count_stall();
+            co_return std::nullopt;
+        }
+        if (data) {
+            co_return data;
+        }
+    }
+}
+
+net::task<bool> connection::wait_for_memory(std::size_t added, std::size_t bound) {
+    const net::monotonic_time due = net::later(loop_.now(), memory_wait_max);
+    while (all_.run.peers().used_memory() + added > bound) {
+        // The buffers of earlier requests count until they are released.
+        if (replication::unstable::buffers(all_.node).release_some()) {
+            co_await net::next_turn();
+        } else if (loop_.now() < due) {
+            co_await net::sleep_for(memory_poll_interval);
+        } else {
+            co_return false;
+        }
+    }
+    co_return true;
+}
+
+net::task<bool> connection::admit_large() {
+    bool has_memory = !std::exchange(is_discarding_, false);
+    if (const std::size_t copied = has_memory ? bytes_to_copy() : 0; copied > 0) {
+        has_memory = co_await wait_for_memory(copied, all_.memory().with_copies());
+    }
+    if (!has_memory) {
+        constexpr std::string_view error =
+            "OOM command not allowed: this request is too large for the memory "
+            "that is left below 'maxmemory'.";
+        all_.run.stats().count_rejection({}, error);
+        next_reply().error(error);
+        fail_block();
+    }
+    co_return has_memory;
+}
+
+std::size_t connection::bytes_to_copy() const {
+    const std::span<const std::string_view> request = requests_.arguments();
+    const command* const what = command_of(request);
+    const transaction* const block = state_.block.get();
+    if (!all_.memory().is_limited() || what == nullptr || what->has(command_flag::immediate)) {
+        return 0;
+    }
+    std::size_t own = 0;
+    for (const std::string_view each : request) {
+        own += each.size();
+    }
+    // A block that only reads or deletes must stay possible when the memory is full.
+    const bool adds_to_block = block != nullptr && what->has(command_flag::deny_oom);
+    const std::size_t all = own + (adds_to_block ? block->held_bytes() : 0);
+    if (all <= all_.memory().assured_request()) {
+        return 0;
+    }
+    const auto first = static_cast<std::size_t>(what->first_key);
+    const key_kind keys =
+        first != 0 && first < request.size() ? all_.run.options().kind_of(request[first]) : key_kind::none;
+    // An ordinary value shares the buffer of its argument, unless it comes from a block. A request that travels is
+    // built, encoded, decoded and stored. Others, such as PUBLISH, end in a reply and in a backlog.
+    const std::size_t copies = keys == key_kind::ordinary ? (block != nullptr ? 1 : 0)
+                               : keys == key_kind::none   ? 2
+                                                          : 4;
+    return copies * all + (block != nullptr ? own : 0);
+}
+
+void connection::release_room() {
+    if (state_.block != nullptr && state_.block->has_failed()) {
+        fail_block();
+    }
+    // The next request may be a long WAIT. If it is large instead, it must not overtake those that wait.
+    if (state_.block == nullptr || state_.block->held_bytes() <= all_.memory().small_request()) {
+        room_.release();
+    }
+}
+
+void connection::free_request() {
+    // An assignment would keep the parser's buffer.
+    std::ignore = std::exchange(requests_, request_parser(all_.options.requests));
+    state_.block = nullptr;
+    room_.release();
+}
+
+void connection::fail_block() {
+    if (state_.block != nullptr) {
+        state_.block = std::make_unique<transaction>(0);
+        state_.block->fail();
+    }
 }
 
 placed_connection* connection::placed() {
@@ -603,14 +857,14 @@ net::task<> connection::agree(outcome::kind what) {
         reply_.error("ERR this server has no consensus keys");
     } else if (what == outcome::kind::span) {
         const call request{{requests_.arguments(), reply_}, all_.run, state_};
-        co_await watching_presence(all_.consensus->span(request, placed()));
+        co_await watching_presence(all_.consensus->span(request, placed(), time_));
     } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
         co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
         if (raft_ == nullptr) {
             raft_ = all_.consensus->connect(all_.run, state_);
         }
-        co_await watching_presence(raft_->execute(requests_.arguments(), next_reply()));
+        co_await watching_presence(raft_->execute(requests_.arguments(), next_reply(), &time_));
     }
 }
 
@@ -852,10 +1106,18 @@ net::task<bool> connection::commit() {
 void connection::message_arrived() {
     const std::size_t waiting = state_.subscriptions->messages.size();
     all_.message_bytes += waiting - std::exchange(message_bytes_, waiting);
+    if (is_in_pool() && output_bytes() > small_output_bytes) {
+        shed_output(all_);
+    }
+    if (!is_in_pool()) [[unlikely]] {
+        state_.subscriptions = nullptr;
+        take_messages();
+        return;
+    }
     const std::size_t unread = waiting + bytes();
     // The clients that are further behind go first.
-    while (all_.has_too_much_unread() && is_in_pool() && all_.backlogs.largest().bytes() > unread) {
-        static_cast<connection&>(all_.backlogs.largest()).drop();
+    while (all_.has_too_much_unread() && all_.backlogs.largest().bytes() > unread) {
+        static_cast<connection&>(all_.backlogs.largest()).drop_as_largest();
     }
     const bool is_pool_full = all_.has_too_much_unread();
     if (unread > all_.options.subscriber_backlog_bytes_max || (is_pool_full && unread > flush_bytes))
@@ -869,6 +1131,33 @@ void connection::message_arrived() {
         revoke("too many unread messages");
     } else if (is_idle_) {
         start_forwarding();
+    }
+}
+
+void connection::shed_output(service& all) {
+    const memory_bounds memory = all.memory();
+    if (!memory.is_limited()) {
+        return;
+    }
+    // The queue of a stream is freed only later, so the used memory is measured once.
+    std::size_t used = all.run.peers().used_memory() + all.backlogs.mapped_bytes();
+    while (used > memory.with_buffers()) {
+        std::size_t total = 0;
+        connection* largest = nullptr;
+        for (reply_backlog* const backlog : all.backlogs.backlogs()) {
+            if (auto& each = static_cast<connection&>(*backlog); each.is_unchecked()) {
+                total += each.output_bytes();
+                largest =
+                    largest == nullptr || each.output_bytes() > largest->output_bytes() ? &each : largest;
+            }
+        }
+        if (total <= memory.assured_output() || largest->output_bytes() <= small_output_bytes) {
+            return;
+        }
+        const std::size_t unread = largest->output_bytes();
+        used -= std::min(used, unread);
+        largest->drop("no_memory_for_output",
+                      fmt::format("it leaves {} bytes unread, and memory is short (--memory-max)", unread));
     }
 }
 
@@ -919,7 +1208,10 @@ net::task<bool> connection::flush() {
         [[unlikely]] {
         co_await all_.node.channels().until_subscribed();
     }
-    slice_ += reply_.size() / bytes_a_unit;
+    if (!is_in_pool()) [[unlikely]] {
+        co_return false; // earlier output was dropped
+    }
+    time_.spend_bytes(reply_.size());
     if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {
         for (std::string_view rest = reply_.bytes(); !rest.empty();) {
             const std::string_view part = rest.substr(0, copied_at_once);
@@ -949,13 +1241,17 @@ bool connection::let_replies_wait() {
     push(reply_.bytes(), reply_.insertions());
     reply_.clear();
     start_sending();
-    backlog_pool& all = all_.backlogs;
-    while (all.is_full() && &all.largest() != this) {
-        static_cast<connection&>(all.largest()).drop();
+    if (all_.has_large_backlogs()) {
+        all_.has_backlogs.set();
+        shed_output(all_);
     }
-    if (all.is_full_without(*this)) {
+    backlog_pool& all = all_.backlogs;
+    while (is_in_pool() && all.is_full() && &all.largest() != this) {
+        static_cast<connection&>(all.largest()).drop_as_largest();
+    }
+    if (is_in_pool() && all.is_full_without(*this)) {
         // Another client is being given time to read its replies and the reason, so there is no room for this one.
-        drop();
+        drop_as_largest();
     }
     if (!is_in_pool()) {
         return false;
@@ -988,12 +1284,20 @@ void connection::warn(std::string_view key, const std::string& text) const {
     loop_.log(net::log_level::warning, "resp.server", key, text, {{"address", state_.address}});
 }
 
-void connection::drop() {
-    warn("too_many_replies_together", fmt::format("disconnecting client {}: all clients together have {} "
-                                                  "bytes of unread replies, and this client has the most: {}",
-                                                  state_.address, all_.backlogs.bytes(), bytes()));
+void connection::drop(std::string_view key, const std::string& why) {
+    warn(key, fmt::format("disconnecting client {}: {}", state_.address, why));
+    all_.message_bytes -= std::exchange(message_bytes_, 0);
+    if (state_.subscriptions != nullptr) {
+        state_.subscriptions->messages.clear();
+    }
     leave_pool();
     abort("too many unread replies");
+}
+
+void connection::drop_as_largest() {
+    drop("too_many_replies_together",
+         fmt::format("all clients together have {} bytes of unread replies, and this client has the most: {}",
+                     all_.backlogs.bytes(), bytes()));
 }
 
 void connection::abort(const char* why) {
@@ -1017,7 +1321,7 @@ void connection::start_sending() {
 
 net::task<> connection::send_backlog() {
     net::turn_budget budget(loop_, bytes_a_turn);
-    while (!empty()) {
+    while (!empty() && is_in_pool()) {
         const std::string_view part = front();
         co_await peer_.write(part);
         sent_bytes_ += part.size();
@@ -1025,11 +1329,15 @@ net::task<> connection::send_backlog() {
         sent_at_ = loop_.now();
         pop(part.size());
         has_sent_.set();
+        if (peer_.queued_bytes() > queued_bytes_max) {
+            // The stream would copy small parts up to a much higher limit, where the pool cannot count them.
+            co_await peer_.flush();
+        }
         if (budget.spend(part.size())) {
             co_await net::next_turn();
         }
     }
-    if (is_closing_) {
+    if (is_closing_ && is_in_pool()) {
         co_await peer_.shutdown_send();
     }
     is_sending_ = false;
@@ -1043,6 +1351,18 @@ net::task<> connection::close() {
     const bool has_ended = co_await discard_input(peer_, sent_bytes_);
     if (has_ended) {
         co_await senders_->join();
+    }
+}
+
+/// Sheds backlogs that have found room, if the data grows later or their clients stall. Ends only if it is cancelled.
+net::task<> watch_backlogs(service* all) {
+    for (;;) {
+        co_await all->has_backlogs.wait();
+        while (all->has_large_backlogs()) {
+            co_await net::sleep_for(memory_poll_interval);
+            connection::shed_output(*all);
+        }
+        all->has_backlogs.reset();
     }
 }
 
@@ -1118,15 +1438,17 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                 placed,
                 options,
                 here.now() + options.opening_max,
-                net::turn_budget(here, long_request_bytes_a_turn)};
+                net::turn_budget(here, long_request_bytes_a_turn),
+                time_share(here)};
     const replication::telemetry::registration metrics = node.admin().metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     if (secure.context == nullptr) {
-        co_await net::with_scope(&serve_doors, doors, secure, &all);
+        co_await net::when_any(watch_backlogs(&all), net::with_scope(&serve_doors, doors, secure, &all));
         co_return;
     }
     client_certificates& certificates = all.certificates.emplace(here, *secure.context);
-    co_await net::when_any(certificates.watch(), net::with_scope(&serve_doors, doors, secure, &all));
+    co_await net::when_any(certificates.watch(), watch_backlogs(&all),
+                           net::with_scope(&serve_doors, doors, secure, &all));
 }
 
 } // namespace resp

@@ -33,8 +33,8 @@ struct server_options {
     std::size_t total_backlog_bytes_max = 1024UL * 1024 * 1024;
     /// A subscriber is disconnected when a message makes its backlog exceed this size.
     std::size_t subscriber_backlog_bytes_max = 32UL * 1024 * 1024;
-    /// Maximum size of the incomplete requests of all clients that have logged in. Beyond this, a client whose own
-    /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
+    /// Maximum size of all large incomplete requests and MULTI blocks. One client at a time may exceed it, while
+    /// the others wait (request_pool.hpp).
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
     /// A grace period after the server starts. During this period, a loading peer delays requests instead of refusing
     /// them with -LOADING. Meant for a peer that was started without addresses of other peers. Such a peer finishes
