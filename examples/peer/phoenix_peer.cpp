@@ -212,15 +212,18 @@ private:
 };
 
 /// Deletes expired keys, a few at a time, until it is stopped.
-net::task<> sweep_expired(keyspace* keys) {
+net::task<> sweep_expired(net::loop* here, replication::node* node, keyspace* keys) {
     constexpr auto pause = std::chrono::milliseconds(100);
     for (;;) {
-        if (keys->sweep()) {
+        const bool is_short = replication::unstable::is_memory_short(*node);
+        net::monotonic_time due = net::later(here->now(), pause);
+        if (keys->sweep(is_short)) {
             // Sleeps to let clients be served. With net::yield(), this task could resume before sockets are polled.
-            co_await net::sleep_for(net::nanoseconds(1));
-        } else {
-            co_await net::sleep_for(pause);
+            due = net::later(here->now(), net::nanoseconds(1));
+        } else if (is_short && keys->expired() > 0 && keys->next_deadline() <= keys->clock().now()) {
+            due = std::min(due, replication::unstable::hurry_stable_time(*node));
         }
+        co_await net::sleep_until(due);
     }
 }
 
@@ -245,7 +248,7 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
     children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
     children.spawn(release_free_memory(here, &replication::unstable::objects(*node),
                                        &replication::unstable::buffers(*node)));
-    children.spawn(sweep_expired(&run->keys()));
+    children.spawn(sweep_expired(here, node, &run->keys()));
     children.spawn(sweep_consensus_keys(node, consensus->group(), &consensus->keys()));
     children.spawn(doors->watch_certificates());
     children.spawn(serve_until_stopped(doors, run, node, consensus, around->placed(), clients));
@@ -314,6 +317,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     executor run(keys, around,
                  {.strict_nx = options.strict_nx,
                   .memory_max = options.memory_max,
+                  .has_cache = !options.cache_prefixes.empty() || options.placed.is_cache,
                   .multi_bytes_max = options.multi_bytes_max,
                   .consensus_prefixes = options.consensus_prefixes,
                   .scripts = options.scripts,

@@ -6,7 +6,7 @@ if(TARGET example_phoenix_peer)
       moving_data restore_after_flushall refused_commands_leave_no_trace
       raft_expiry_after_day_off copy_joins_production volumes_moved
       locks prefixes recovery garbage_collection metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
-      library_block_too_large raft_pipeline_one_by_one throttle placed_keys)
+      library_block_too_large raft_pipeline_one_by_one throttle placed_keys full_memory)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)
     set_tests_properties(peers/${judge} PROPERTIES SKIP_RETURN_CODE 77 COST 10)

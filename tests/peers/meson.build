@@ -6,7 +6,7 @@ if is_variable('phoenix_peer')
       'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'top', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
-      'placed_keys']
+      'placed_keys', 'full_memory']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)
   endforeach

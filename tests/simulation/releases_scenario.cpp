@@ -35,7 +35,7 @@ constexpr net::nanoseconds releases_phase = 5s;
     node.bootstrap_expect = 3;
     node.bootstrap_delay = {};
     node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
-    node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
+    node.links.silence_max = node.links.handshake_deadline = node.tuning.session.connect_deadline = 1500ms;
     node.tuning.loading.links_max = node.tuning.loading.links_max_beside_open = node.life.handover_max =
         500ms;
     node.repair.interval = 700ms;

@@ -59,7 +59,8 @@ struct tiers_shape {
         }
         // With the default timeouts, a broken link would stay down for most of a run.
         node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
-        node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
+        node.links.silence_max = node.links.handshake_deadline = node.tuning.session.connect_deadline =
+            1500ms;
         // Repairs would hide lost changes.
         node.repair.interval = node.tuning.repair.scrub_interval = {};
         node.tuning.durability.journal.segment_bytes = 4096 * random.between(2, 16);

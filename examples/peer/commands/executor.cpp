@@ -587,7 +587,7 @@ void executor::refuse_if_loading(const command& what) const {
 }
 
 inline void executor::refuse_if_full(const command& what) {
-    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
+    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) && !keys_->make_room() &&
         peers_.used_memory() > options_.memory_max) [[unlikely]] {
         const std::vector<node_id> absent = peers_.absent_members();
         refuse("OOM command not allowed when used memory > 'maxmemory'." +

@@ -228,6 +228,8 @@ struct executor_options {
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;
+    /// True if the node evicts keys before that. Only INFO and CONFIG GET need to know.
+    bool has_cache = false;
     /// Maximum size of a MULTI block, in bytes. All other clients wait while a block runs.
     std::size_t multi_bytes_max = transaction::default_bytes_max;
     /// The keys that the Raft group stores.

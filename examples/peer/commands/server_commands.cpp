@@ -180,7 +180,7 @@ std::string describe_persistence(const call& c, const replication::node_status& 
     return text;
 }
 
-std::string describe_stats(const call& c) {
+std::string describe_stats(const call& c, const replication::node_status& status) {
     const command_stats& stats = c.owner.stats();
     std::string text;
     text += line("total_connections_received", c.owner.connections());
@@ -197,8 +197,13 @@ std::string describe_stats(const call& c) {
     text += line("keyspace_hits", stats.hits());
     text += line("keyspace_misses", stats.misses());
     text += line("expired_keys", c.keys().expirations());
-    text += line("evicted_keys", 0U);
+    text += line("evicted_keys", status.gc.evicted_objects);
     return text;
+}
+
+/// Of Redis's policies, this is the nearest. The `volatile` ones would promise that keys without a deadline stay.
+std::string_view eviction_policy(const call& c) {
+    return c.owner.options().has_cache ? "allkeys-lru" : "noeviction";
 }
 
 std::string client_port(const call& c) {
@@ -294,7 +299,7 @@ void run_config(call& c) {
         {"latency-tracking", "no"},
         {"maxclients", std::to_string(c.owner.traffic().clients_max)},
         {"maxmemory", std::to_string(c.owner.options().memory_max)},
-        {"maxmemory-policy", "noeviction"},
+        {"maxmemory-policy", std::string(eviction_policy(c))},
         {"proto-max-bulk-len", "16777216"},
         {"save", ""},
         {"slowlog-log-slower-than", "-1"},
@@ -335,7 +340,7 @@ void run_info(call& c) {
         text += line("used_memory_rss", resident_bytes());
         text += line("used_memory_dataset", status.memory.objects_used);
         text += line("maxmemory", c.owner.options().memory_max);
-        text += line("maxmemory_policy", "noeviction");
+        text += line("maxmemory_policy", eviction_policy(c));
         text += line("phoenix_deleted_keys", status.gc.removed_objects);
         text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
         text += line("phoenix_gc_blocked_by", status.gc.blocked_by);
@@ -344,7 +349,7 @@ void run_info(call& c) {
         text += describe_persistence(c, status);
     }
     if (section("Stats")) {
-        text += describe_stats(c) + describe_subscriptions(c.owner);
+        text += describe_stats(c, status) + describe_subscriptions(c.owner);
     }
     if (section("Replication")) {
         text += line("role", "master");

@@ -52,7 +52,8 @@ struct peer_options {
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     /// Memory limit for this peer's presence entries and subscribed channels.
     std::size_t presence_bytes = phoenix::replication::presence_options().own_bytes_max;
-    std::size_t memory_max = 0;           ///< 0: no limit
+    std::size_t memory_max = 0; ///< 0: no limit
+    std::vector<std::string> cache_prefixes;
     std::chrono::milliseconds lag_max{0}; ///< 0: no limit
     std::chrono::milliseconds transfer_after{1000};
     std::size_t updates_kept = 1000;

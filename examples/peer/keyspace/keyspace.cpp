@@ -238,7 +238,7 @@ unix_milliseconds keyspace::next_deadline() const noexcept {
                     expired_.size() > 0 ? expired_.earliest() : never);
 }
 
-bool keyspace::sweep() {
+bool keyspace::sweep(bool is_memory_short) {
     if (noted_.size() > 4 * indices() + sweep_size) {
         noted_.resize(indices());
         noted_.shrink_to_fit();
@@ -247,7 +247,7 @@ bool keyspace::sweep() {
     if (!objects_.can_change(type_, {})) {
         return false;
     }
-    const unix_milliseconds limit = sweep_limit();
+    const unix_milliseconds limit = is_memory_short ? clock_.stable_time() : sweep_limit();
     while (done < sweep_size) {
         const auto index = expired_.pop(limit);
         if (!index) {

@@ -26,9 +26,9 @@ public:
 
     [[nodiscard]] keyspace& keys() noexcept { return keys_; }
 
-    [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us) override {
+    [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us, bool is_memory_short) override {
         stable_time_ = stable_us / 1000;
-        if (keys_.sweep()) {
+        if (keys_.sweep(is_memory_short)) {
             return 0;
         }
         const unix_milliseconds deadline = keys_.next_deadline();

@@ -12,6 +12,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -48,6 +50,8 @@ struct repair_options : anti_entropy_options, repair_tuning {
 };
 
 struct gc_options : retention_options, gc_tuning {
+    std::vector<std::string> cache_prefixes = {};
+
     void validate() const;
 };
 
@@ -93,7 +97,7 @@ struct service_options : hosting_options, service_tuning {
 }
 
 [[nodiscard]] inline gc_options gc_options_of(const node_options& options) {
-    return {options.gc, options.tuning.gc};
+    return {options.gc, options.tuning.gc, options.cache_prefixes};
 }
 
 [[nodiscard]] inline durability_options durability_options_of(const node_options& options) {

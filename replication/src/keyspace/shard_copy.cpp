@@ -18,6 +18,7 @@ static_assert(outer_frame_overhead >= shard_inspection::overhead_bytes);
 
 shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
+    data_.census().mark_cache(space.options.is_cache);
     placed_->set_host(&host);
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
     protocols_.push_back(&placed_->calls);
@@ -205,24 +206,28 @@ net::monotonic_time shard_copy::sweep(net::monotonic_time now) {
     if (companion() == nullptr || data_.phase() != codec::node_phase::open) {
         return net::no_deadline;
     }
-    if (now < next_sweep_) {
-        return next_sweep_;
+    const bool is_short = data_.census().is_short();
+    if (const net::monotonic_time due = next_sweep_.due(is_short); now < due) {
+        return due;
     }
-    const std::optional<std::uint64_t> deadline = companion_->sweep(data_.progress().stable_time());
+    const std::optional<std::uint64_t> deadline = companion_->sweep(data_.progress().stable_time(), is_short);
     constexpr net::nanoseconds interval = std::chrono::milliseconds(500);
-    next_sweep_ = net::later(now, deadline == 0U ? net::nanoseconds(1) : interval);
+    next_sweep_.set(now, deadline == 0U ? net::nanoseconds(1) : interval, data_.census().hurried_pause());
     if (!deadline) {
         return net::no_deadline;
     }
     const std::uint64_t time = data_.objects().wall_time();
     if (*deadline <= time) {
+        if (is_short && data_.hurry_times() != net::no_deadline) {
+            return next_sweep_.hurried;
+        }
         data_.request_times(now);
-        return next_sweep_;
+        return next_sweep_.usual;
     }
     // The cluster time may be corrected meanwhile.
     constexpr std::uint64_t rest_max_us = 60'000'000;
     const std::chrono::microseconds rest(std::min(*deadline - time, rest_max_us));
-    return std::max(next_sweep_, net::later(now, rest));
+    return std::max(next_sweep_.due(is_short), net::later(now, rest));
 }
 
 // --- Ticks.

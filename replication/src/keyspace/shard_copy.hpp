@@ -111,7 +111,7 @@ private:
     watch_server watches_{space_.shared, data_};
     std::unique_ptr<shard_companion> companion_;
     /// No sweep begins before this time.
-    net::monotonic_time next_sweep_{};
+    cleanup_time next_sweep_;
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
     std::map<link_id, channel> channels_;

@@ -18,4 +18,12 @@ void unstable::set_memory_gauge(node& owner, std::function<std::size_t()> gauge)
     owner.impl_->data().census().set_gauge(std::move(gauge));
 }
 
+bool unstable::is_memory_short(node& owner) {
+    return owner.impl_->data().census().is_short();
+}
+
+net::monotonic_time unstable::hurry_stable_time(node& owner) {
+    return owner.impl_->data().hurry_times();
+}
+
 } // namespace phoenix::replication

@@ -204,6 +204,15 @@ void shard::members_changed() {
     gc_.members_changed();
 }
 
+net::monotonic_time shard::hurry_times() {
+    const net::nanoseconds pause = census().hurried_pause();
+    if (!delta_.acks().hurry_times(loop_.now(), pause)) {
+        return net::no_deadline;
+    }
+    work_.set();
+    return net::later(loop_.now(), pause);
+}
+
 // --- Loading and stopping.
 
 net::task<> shard::caught_up() {

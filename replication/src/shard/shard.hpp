@@ -141,6 +141,9 @@ public:
     /// See ack_exchange::request_times().
     void request_times(net::monotonic_time now) { delta_.acks().request_times(now); }
 
+    /// See ack_exchange::hurry_times(). Returns the time for the next call, or net::no_deadline if that has failed.
+    [[nodiscard]] net::monotonic_time hurry_times();
+
     // --- Loading and stopping.
 
     [[nodiscard]] life_cycle& life() noexcept { return life_; }

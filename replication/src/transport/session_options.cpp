@@ -20,7 +20,7 @@ void session_options::validate(const char* owner) const {
     expect(bulk_delay.count() == 0 ||
                (bulk_delay >= std::chrono::milliseconds(1) && bulk_delay <= std::chrono::seconds(10)),
            "tuning.session.bulk_delay", "zero, or from 1 ms to 10 s");
-    expect(connect_deadline.count() > 0, "links.connect_deadline", "more than zero");
+    expect(connect_deadline.count() > 0, "tuning.session.connect_deadline", "more than zero");
     expect(first_pause.count() > 0, "tuning.session.first_pause", "more than zero");
     expect(longest_pause >= first_pause, "tuning.session.longest_pause", "at least first_pause");
     expect(compression_window_bytes >= codec::compression_window_min &&

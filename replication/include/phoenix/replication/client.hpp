@@ -139,7 +139,7 @@ void apply_client_operation(object_store& objects, object<T>& target, const code
         // A trial, so that a refused operation neither creates the object nor clears an expired one.
         static_cast<void>(value().apply(objects.self(), operation));
     }
-    if (objects.is_memory_full() && !is_removal<value>(operation)) {
+    if (!is_removal<value>(operation)) {
         objects.check_memory();
     }
     target.shrink([&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); });

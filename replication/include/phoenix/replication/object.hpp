@@ -96,7 +96,11 @@ public:
 
     /// Returns the object's state, which is valid until the object changes or the caller is suspended. If T is a
     /// crdt::expiring<Value>, this function and those below work on the inner Value.
-    [[nodiscard]] const auto& read() const { return visible(state(), *store_); }
+    [[nodiscard]] const auto& read() const {
+        const T& all = state();
+        store_->note_read(index_);
+        return visible(all, *store_);
+    }
 
     [[nodiscard]] const auto& operator*() const { return read(); }
 
@@ -165,7 +169,7 @@ public:
             // An earlier delta would hide whether this write has one of its own.
             detail::close_batch(owner_);
         }
-        update(std::forward<Change>(change));
+        shrink(std::forward<Change>(change));
         return detail::acknowledge_writes(owner_, type_->id(), has_delta(), wanted, timeout);
     }
 

@@ -72,8 +72,6 @@ struct link_options {
     /// A link ends if nothing arrives from the peer for this time. It must be above the interval of pings, 1 s. On a
     /// long link, the node waits at least for the next ping and four round trips.
     net::nanoseconds silence_max = std::chrono::seconds(5);
-    /// Time limit for connecting to a peer.
-    net::nanoseconds connect_deadline = std::chrono::seconds(5);
     /// Time limit for authenticating a new connection.
     net::nanoseconds handshake_deadline = std::chrono::seconds(5);
 };
@@ -391,8 +389,12 @@ struct node_options {
     codec::compression snapshot_compression = codec::compression::zlib;
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
     /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
-    /// throw errc::memory_full.
+    /// throw errc::memory_full, unless the node can evict objects.
     std::size_t memory_max = 0;
+    /// Objects whose keys begin with one of these texts are a cache, also in keyspaces; an empty text stands for all keys.
+    /// Near `memory_max`, this node evicts them: it removes them for all nodes (docs/guides/memory.md). Fields of agents,
+    /// and objects whose type has no remove(), are never evicted. Use the same list on all nodes.
+    std::vector<std::string> cache_prefixes = {};
     /// Maximum average rate at which this node receives the shards of all keyspaces, in bytes per second; at least 1.
     /// The node pauses between shards; a shard that has begun to move is not slowed down.
     std::size_t move_bytes_per_second_max = 64UL * 1024 * 1024;
@@ -426,7 +428,7 @@ struct node_options {
     std::size_t bootstrap_expect = 0;
     /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
     /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such
-    /// attempts (up to 2 s, plus `links.connect_deadline`).
+    /// attempts (up to 2 s, plus 5 s for connecting).
     net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
 
     // The groups above. Their defaults suit a LAN.

@@ -76,8 +76,11 @@ struct gc_status {
     std::uint64_t collected_objects = 0;
     std::uint64_t folded_objects = 0;
     std::uint64_t reloads = 0;
-    /// Objects that this node has removed after their deadlines. One member does this on behalf of all.
+    /// Objects that this node has removed after their deadlines. One member does this on behalf of all, and so
+    /// does any that is short of memory.
     std::uint64_t expired_objects = 0;
+    /// Objects that this node has evicted. In node_status::gc, this includes those of keyspaces.
+    std::uint64_t evicted_objects = 0;
 };
 
 // --- Convergence.
@@ -510,7 +513,7 @@ struct memory_status {
     /// One row for each registered type, and the sum of their bytes. Both are counted in the background.
     std::vector<type_memory> types;
     std::size_t objects_used = 0;
-    /// True while writes that may add data throw errc::memory_full.
+    /// True while writes that may add data throw errc::memory_full, unless they can evict objects.
     bool is_full = false;
 };
 

@@ -94,6 +94,7 @@ public:
         bool is_expirable;
         bool keeps_tombstones;
         bool is_removable;
+        bool is_internal;
         bool is_restorable;
         bool is_restore_idempotent;
     };
@@ -132,6 +133,9 @@ public:
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
 
     [[nodiscard]] bool is_removable() const noexcept { return traits_.is_removable; }
+
+    /// True if node_options::cache_prefixes applies to the objects. It never does to those of Phoenix's own types.
+    [[nodiscard]] bool is_evictable() const noexcept { return traits_.is_removable && !traits_.is_internal; }
 
     /// See restore_traits.
     [[nodiscard]] bool is_restorable() const noexcept { return traits_.is_restorable; }
@@ -339,35 +343,35 @@ private:
         using state = stored_type<T>;
         using content = typename described<T>::type;
         using part = typename detail::restored_part<state>::type;
-        const object_type::traits traits{object_type::tag_of<state>(),
-                                         sizeof(typed_object<state>),
-                                         plain_codec_of<state>(),
-                                         crdt::has_extensible_fields<content>,
-                                         crdt::foldable<state>,
-                                         crdt::keeps_rights<state>,
-                                         expirable<state>,
-                                         crdt::keeps_tombstones<state>,
-                                         crdt::removable<state>,
-                                         restorable<part>,
-                                         detail::is_restore_idempotent<part>()};
-        insert(std::unique_ptr<const object_type>(new type_of<state>(
-            std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
+        const object_type::traits traits{object_type::tag_of<state>(), sizeof(typed_object<state>),
+                                         plain_codec_of<state>(), crdt::has_extensible_fields<content>,
+                                         crdt::foldable<state>, crdt::keeps_rights<state>, expirable<state>,
+                                         crdt::keeps_tombstones<state>, crdt::removable<state>,
+                                         requires {typename state::is_internal_to_phoenix;
     }
-
-    void insert(std::unique_ptr<const object_type> added);
-    [[noreturn]] static void throw_unregistered();
-
-    [[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
-        for (const auto& each : types_) {
-            if (each->traits_.tag == tag) {
-                return each.get();
-            }
-        }
-        return nullptr;
-    }
-
-    std::vector<std::shared_ptr<const object_type>> types_;
+    , restorable<part>, detail::is_restore_idempotent<part>()
 };
+
+insert(std::unique_ptr<const object_type>(new type_of<state>(std::move(name), version, kept, traits,
+                                                             detail::shape_of<content>(),
+                                                             std::move(conversion))));
+} // namespace phoenix::replication
+
+void insert(std::unique_ptr<const object_type> added);
+[[noreturn]] static void throw_unregistered();
+
+[[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
+    for (const auto& each : types_) {
+        if (each->traits_.tag == tag) {
+            return each.get();
+        }
+    }
+    return nullptr;
+}
+
+std::vector<std::shared_ptr<const object_type>> types_;
+}
+;
 
 template <class T>
 void type_registry::add(durability kept) {

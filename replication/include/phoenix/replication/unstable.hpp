@@ -70,11 +70,19 @@ struct unstable {
     /// The log behind node_admin::recent_updates(). An operation_label for it costs no call into the library.
     [[nodiscard]] static update_log& updates(node& owner) noexcept;
 
-    /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
-    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
-    /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
-    /// With such a function, the node itself never throws errc::memory_full.
+    /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. The node then
+    /// goes by this function when it evicts objects, and when it hurries expiry, garbage collection and exclusions. A
+    /// minority leaves it to the program to refuse writes. The function is called on the loop's thread, and must be fast.
+    /// With such a function, the node itself never throws errc::memory_full: see object_store::make_room().
     static void set_memory_gauge(node& owner, std::function<std::size_t()> gauge);
+
+    /// True above three quarters of node_options::memory_max.
+    [[nodiscard]] static bool is_memory_short(node& owner);
+
+    /// Asks the members for their times, so that node_admin::stable_time() advances within two calls instead of seconds.
+    /// For a type that implements expiry by itself, while memory is short. Returns the time for the next call, or
+    /// net::no_deadline if a member cannot be asked.
+    [[nodiscard]] static net::monotonic_time hurry_stable_time(node& owner);
 
     /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys.
     /// For objects in keyspaces, call it on all members.

@@ -16,7 +16,7 @@ consistency_level store_backend::promised_level() const noexcept {
 }
 
 bool store_backend::apply(field_operation& change, consistency_level promised, bool is_awaited) {
-    const object_store& store = *cell_.store();
+    object_store& store = *cell_.store();
     if (promised.is_durable() && !cell_.has_disk()) {
         throw refusal(errc::invalid_options, "the tier persistent needs a disk: set node_options::directory");
     }

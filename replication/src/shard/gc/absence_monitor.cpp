@@ -20,8 +20,11 @@ constexpr std::size_t unlimited_pinned_bytes = 64UL * 1024 * 1024;
 } // namespace
 
 net::monotonic_time absence_monitor::serve(net::monotonic_time now, protocol_output& out) {
-    const bool is_due = check_due_ <= now;
+    // Writes can fill the rest of the memory within one interval. They also cause ticks, so this needs no timer.
+    const bool is_due = check_due_ <= now ||
+                        (check_due_ != net::no_deadline && hurried_check_due_ <= now && census_.is_short());
     if (is_due) {
+        hurried_check_due_ = net::later(now, census_.hurried_pause());
         check_unknown_nodes(out);
         find_absent(now);
     }
@@ -131,8 +134,7 @@ bool absence_monitor::is_above_bound(std::size_t pinned) {
 }
 
 bool absence_monitor::is_short_of_memory() const {
-    const std::size_t limit = census_.memory_max();
-    return limit != 0 && kept_bytes() > limit / 64 && census_.used_bytes() > limit / 4 * 3;
+    return census_.is_short() && kept_bytes() > census_.memory_max() / 64;
 }
 
 void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
@@ -192,7 +194,7 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
     if (!members_.is_majority_without(*unreachable)) {
         return;
     }
-    const bool is_urgent = is_short_of_memory() && census_.used_bytes() > census_.memory_max() / 8 * 7;
+    const bool is_urgent = is_short_of_memory() && census_.used_bytes() > census_.critical_bytes();
     const std::size_t bytes = kept_bytes();
     for (const node_id node : *unreachable) {
         // A member that has only just gone may merely be restarting.

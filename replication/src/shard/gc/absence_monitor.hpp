@@ -139,6 +139,8 @@ private:
     /// The absent members that are not excluded, and the times at which their absences began.
     std::map<node_id, net::monotonic_time> absent_;
     net::monotonic_time check_due_{};
+    /// While memory is short, a tick from this time on makes a check that is planned for later.
+    net::monotonic_time hurried_check_due_{};
     /// The time since which the pinned data has exceeded its bound.
     net::monotonic_time exceeded_since_ = net::no_deadline;
     /// The barrier whose answers are awaited; 0 if none.

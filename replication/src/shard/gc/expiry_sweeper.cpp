@@ -14,8 +14,8 @@ constexpr std::size_t expired_per_turn = 512;
 } // namespace
 
 expiry_sweeper::expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
-                               const gc_options& options)
-    : objects_(objects), acks_(acks), barriers_(rounds), options_(options) {
+                               const memory_census& census, const gc_options& options)
+    : objects_(objects), acks_(acks), barriers_(rounds), census_(census), options_(options) {
     if (std::ranges::any_of(objects_.types().all(), &object_type::is_expirable)) {
         objects_.add_observer(*this);
     }
@@ -41,20 +41,24 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
 }
 
 net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
-    if (waiting_.size() == 0 || now < due_) {
-        return waiting_.size() == 0 ? net::no_deadline : due_;
+    if (waiting_.size() == 0) {
+        return net::no_deadline;
     }
-    due_ = net::later(now, options_.interval);
+    const bool is_short = census_.is_short();
+    if (now < next_.due(is_short)) {
+        return next_.due(is_short);
+    }
+    next_.set(now, options_.interval, census_.hurried_pause());
     const bool may_sleep = acks_.sleeps_when_idle();
-    if (!barriers_.is_first_member()) {
-        return may_sleep ? net::no_deadline : due_;
+    if (!is_short && !barriers_.is_first_member()) {
+        return may_sleep ? net::no_deadline : next_.usual;
     }
     // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
     const std::uint64_t settled = acks_.stable_time();
     for (std::size_t left = expired_per_turn; left > 0; --left) {
         const std::optional<std::size_t> index = waiting_.pop(settled);
         if (!index) {
-            return may_sleep ? await_deadline(now) : due_;
+            return may_sleep || is_short ? await_deadline(now, is_short) : next_.usual;
         }
         // A repair replaces states without notifying the sweeper, so the object at this index may be gone by now.
         const stored_object* const object = objects_.table().find_at(*index);
@@ -70,22 +74,26 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
             waiting_.set(*index, settled + 1);
         }
     }
-    return due_ = now;
+    next_ = {now, now};
+    return now;
 }
 
-net::monotonic_time expiry_sweeper::await_deadline(net::monotonic_time now) {
+net::monotonic_time expiry_sweeper::await_deadline(net::monotonic_time now, bool is_short) {
     if (waiting_.size() == 0) {
         return net::no_deadline;
     }
     const std::uint64_t time = objects_.wall_time();
     if (waiting_.earliest() < time) {
-        acks_.request_times(now);
-        return std::min(due_, acks_.next_due());
+        const bool is_hurried = is_short && acks_.hurry_times(now, census_.hurried_pause());
+        if (!is_hurried) {
+            acks_.request_times(now);
+        }
+        return std::min(next_.due(is_hurried), acks_.next_due());
     }
     // The cluster time may be corrected meanwhile.
     constexpr std::uint64_t rest_max_us = 60'000'000;
     const std::chrono::microseconds rest(std::min(waiting_.earliest() - time, rest_max_us));
-    return std::max(due_, net::later(now, rest));
+    return std::max(next_.due(is_short), net::later(now, rest));
 }
 
 } // namespace phoenix::replication

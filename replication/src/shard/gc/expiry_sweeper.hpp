@@ -1,7 +1,8 @@
 // Removes crdt::expiring objects after their deadlines.
 //
 // Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
-// deadline have reached every member, since one of these changes may have extended the deadline. Not thread-safe.
+// deadline have reached every member, since one of these changes may have extended the deadline. The first member
+// does that for all. A node that is short of memory does not wait for it, nor for the periodic acks. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -9,6 +10,7 @@
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
 
+#include "shard/gc/memory_census.hpp"
 #include "shard/progress/barriers.hpp"
 
 namespace phoenix::replication {
@@ -17,7 +19,7 @@ class expiry_sweeper final : private change_observer {
 public:
     /// The arguments must outlive the sweeper. Precondition: the store is empty.
     expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
-                   const gc_options& options);
+                   const memory_census& census, const gc_options& options);
 
     expiry_sweeper(const expiry_sweeper&) = delete;
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
@@ -34,17 +36,18 @@ private:
     void changed_remotely(const stored_object& object) noexcept override { note(object); }
 
     void note(const stored_object& object) noexcept;
-    /// Returns the time of the next sweep of a shard that sleeps when it is idle. Wakes the other replicas if a
-    /// deadline has passed.
-    [[nodiscard]] net::monotonic_time await_deadline(net::monotonic_time now);
+    /// Returns the time of the next sweep of a shard that sleeps when it is idle, or is short of memory. Asks the other
+    /// replicas for their times if a deadline has passed.
+    [[nodiscard]] net::monotonic_time await_deadline(net::monotonic_time now, bool is_short);
 
     object_store& objects_;
     ack_exchange& acks_;
     const barriers& barriers_;
+    const memory_census& census_;
     const gc_options& options_;
     /// The objects that have a deadline and are not removed.
     deadline_index waiting_;
-    net::monotonic_time due_{};
+    cleanup_time next_;
     std::uint64_t expired_ = 0;
 };
 

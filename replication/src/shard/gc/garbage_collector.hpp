@@ -1,6 +1,6 @@
 // Collects four kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
 // (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp). It
-// also takes over the rights of ended incarnations (rights_collector.hpp).
+// also takes over the rights of ended incarnations (rights_collector.hpp), and evicts cached objects (evictor.hpp).
 //
 //   node.add(gc);                                   // after the replicator and the barriers
 //   gc.start(children);
@@ -120,12 +120,12 @@ private:
     procedure folding_{host_};
     procedure taking_over_{host_};
     procedure retiring_{host_};
+    memory_census census_;
     tombstone_collector collector_;
     counter_pruner pruner_;
     rights_collector rights_;
     incarnation_pruner incarnations_;
     expiry_sweeper expiry_;
-    memory_census census_;
     absence_monitor absences_;
     /// The exception of a procedure. The next tick() throws it, so that it is logged and counted like any other.
     std::exception_ptr failure_;

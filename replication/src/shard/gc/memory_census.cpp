@@ -1,5 +1,6 @@
 #include "shard/gc/memory_census.hpp"
 
+#include "shard/gc/evictor.hpp"
 #include "shard/store/key_order.hpp"
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 #include <exception>
 #include <limits>
 #include <memory>
+#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -48,6 +50,7 @@ memory_census::memory_census(net::loop& loop, object_store& objects, replicator&
 
 memory_census::~memory_census() {
     std::erase(root_->shards_, this);
+    root_->tombstones_of_node_ -= tombstones_;
     while (!accounts_.empty()) {
         accounts_.back()->close();
     }
@@ -78,7 +81,11 @@ void memory_census::set_gauge(std::function<std::size_t()> gauge) {
 }
 
 std::size_t memory_census::used_bytes() const {
-    return has_gauge() ? root_->gauge_() : root_->tracked_bytes_ + memory_max_ - root_->objects_share_;
+    if (has_gauge()) {
+        return root_->gauge_();
+    }
+    const std::size_t queue_bytes = root_->evictor_ != nullptr ? root_->evictor_->bytes() : 0;
+    return root_->tracked_bytes_ + queue_bytes + memory_max_ - root_->objects_share_;
 }
 
 void memory_census::update_limit() noexcept {
@@ -88,6 +95,55 @@ void memory_census::update_limit() noexcept {
             each->objects_.set_exceeded_share(exceeded);
         }
     }
+}
+
+// --- Pressure.
+
+bool memory_census::is_short() const {
+    return memory_max_ != 0 && used_bytes() > memory_max_ / 4 * 3;
+}
+
+bool memory_census::needs_collection() const {
+    // A full cache is always short of memory, and each barrier makes all members sync their disks.
+    return tombstone_bytes() > memory_max_ / 128 && is_short();
+}
+
+net::nanoseconds memory_census::hurried_pause() const noexcept {
+    // A node has many placed shards, and each has rounds of its own.
+    return std::chrono::milliseconds(root_ == this ? 10 : 50);
+}
+
+// --- Eviction.
+
+void memory_census::mark_cache(bool is_whole_shard) {
+    if (memory_max_ == 0 || (!is_whole_shard && options_.cache_prefixes.empty())) {
+        return;
+    }
+    if (root_->evictor_ == nullptr) {
+        root_->evictor_ = std::make_unique<evictor>(loop_, *root_, objects_.self().node);
+        for (account* const each : root_->accounts_) {
+            each->offer_evictor();
+        }
+    }
+    cached_ = std::make_unique<eviction_queue>(*root_->evictor_, objects_, delta_.acks(),
+                                               is_whole_shard ? std::vector<std::string>(1)
+                                                              : options_.cache_prefixes);
+}
+
+net::monotonic_time memory_census::evict(net::monotonic_time now) {
+    if (root_->evictor_ == nullptr) {
+        return net::no_deadline;
+    }
+    const net::monotonic_time due = root_->evictor_->serve(now, changes_seen_ != objects_.changes());
+    changes_seen_ = objects_.changes();
+    return due;
+}
+
+std::uint64_t memory_census::evicted() const noexcept {
+    if (evictor_ != nullptr) {
+        return evictor_->evicted();
+    }
+    return cached_ != nullptr ? cached_->evicted() : 0;
 }
 
 // --- Accounts.
@@ -101,6 +157,13 @@ memory_census::account::account(memory_census& census, object_store& objects)
     } catch (...) {
         clear();
         throw;
+    }
+    offer_evictor();
+}
+
+void memory_census::account::offer_evictor() noexcept {
+    if (evictor* const cache = census_->evictor_.get()) {
+        objects_.set_evictor([cache] { return cache->make_room(); });
     }
 }
 
@@ -126,6 +189,7 @@ void memory_census::account::close() noexcept {
         return;
     }
     clear();
+    objects_.set_evictor(nullptr);
     std::vector<account*>& all = census_->accounts_;
     const auto found = std::ranges::find(all, this);
     const auto position = static_cast<std::size_t>(found - all.begin());
@@ -213,6 +277,8 @@ net::monotonic_time memory_census::due() const noexcept {
 }
 
 net::monotonic_time memory_census::serve(net::monotonic_time now) {
+    root_->tombstones_of_node_ -= std::exchange(tombstones_, objects_.table().removed());
+    root_->tombstones_of_node_ += tombstones_;
     if (const net::monotonic_time next = due(); now < next) [[likely]] {
         return next;
     }

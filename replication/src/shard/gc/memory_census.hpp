@@ -6,7 +6,10 @@
 // The census visits all objects in passes of short turns, and measures each with a crdt::heap_meter. A full pass also
 // looks for garbage inside the objects; it is made once in gc_options::search_interval while pinned data is counted.
 // Passes are too slow to stop a burst of writes. So a census that enforces a limit also remembers the size of each
-// object, and measures it again when it changes. Not thread-safe.
+// object, and measures it again when it changes.
+//
+// The census also tells how scarce the memory is. Once it is *short*, expiry, garbage collection and exclusions hurry.
+// Once it is *critical*, cached objects are evicted (evictor.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -16,21 +19,42 @@
 #include "shard/replicator/replicator.hpp"
 #include "shard/store/sparse_array.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
+class eviction_queue;
+class evictor;
+
+/// The earliest time for periodic work that frees memory: usually, and while memory is short.
+struct cleanup_time {
+    void set(net::monotonic_time now, net::nanoseconds pause, net::nanoseconds hurried_pause) noexcept {
+        usual = net::later(now, pause);
+        hurried = net::later(now, std::min(pause, hurried_pause));
+    }
+
+    [[nodiscard]] net::monotonic_time due(bool is_short) const noexcept { return is_short ? hurried : usual; }
+
+    net::monotonic_time usual{};
+    net::monotonic_time hurried{};
+};
+
 /// Returns the bytes with which an object counts towards the memory limit.
 [[nodiscard]] std::size_t memory_of(const stored_object& object);
 
 class memory_census {
 public:
+    /// The usual size of a removed object once it is packed, with its entries in the indexes.
+    static constexpr std::size_t bytes_per_tombstone = 128;
+
     /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
     class account final : private change_observer, private erasure_observer {
     public:
@@ -53,6 +77,8 @@ public:
         /// Forgets all sizes, and stops observing the store.
         void clear() noexcept;
         void observe();
+        /// Connects the store to the node's evictor, if there is one.
+        void offer_evictor() noexcept;
         void close() noexcept;
         void track(const stored_object& object) noexcept;
         /// Returns memory_of() the object, plus its part of a key_order.
@@ -100,6 +126,39 @@ public:
     /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
     /// Precondition: the node has a memory limit.
     [[nodiscard]] std::size_t used_bytes() const;
+
+    // --- Pressure. These describe the whole node. Without a limit, memory is never short.
+
+    /// True above three quarters of the limit.
+    [[nodiscard]] bool is_short() const;
+
+    /// The value of used_bytes() above which memory is critical.
+    [[nodiscard]] std::size_t critical_bytes() const noexcept { return memory_max_ / 8 * 7; }
+
+    /// The estimated size of the removed objects, as of each shard's last serve().
+    [[nodiscard]] std::size_t tombstone_bytes() const noexcept {
+        return root_->tombstones_of_node_ * bytes_per_tombstone;
+    }
+
+    /// True if memory is short, and the removed objects take enough of it to justify more barriers.
+    [[nodiscard]] bool needs_collection() const;
+
+    /// The pause between two rounds of this shard's work to free memory, while memory is short.
+    [[nodiscard]] net::nanoseconds hurried_pause() const noexcept;
+
+    // --- Eviction.
+
+    /// Lets the node evict the objects of this shard that have one of gc_options::cache_prefixes, or all of them. Call it
+    /// once, and for a placed shard after report_to().
+    void mark_cache(bool is_whole_shard);
+
+    /// Evicts objects of any shard if changes from peers call for that. Returns the latest time for the next call.
+    [[nodiscard]] net::monotonic_time evict(net::monotonic_time now);
+
+    /// See gc_status::evicted_objects.
+    [[nodiscard]] std::uint64_t evicted() const noexcept;
+
+    // --- Pinned data.
 
     /// Makes the passes count pinned data, until forget_pinned(). Returns the latest time for the next serve().
     net::monotonic_time count_pinned(net::monotonic_time now);
@@ -195,6 +254,15 @@ private:
     std::size_t exceeded_share_ = 0;
     /// The number of changes that the accounts have observed.
     std::uint64_t observed_ = 0;
+    /// The number of this shard's removed objects at the last serve(). The census of the node has their sum.
+    std::size_t tombstones_ = 0;
+    std::size_t tombstones_of_node_ = 0;
+    /// Null unless this is the census of a node with a cache.
+    std::unique_ptr<evictor> evictor_;
+    /// Null unless this shard can have cached objects.
+    std::unique_ptr<eviction_queue> cached_;
+    /// The value of object_store::changes() after the last evict().
+    std::uint64_t changes_seen_ = 0;
     /// Begins with `own_`. The others belong to the shards of keyspaces.
     std::vector<account*> accounts_;
     /// The census of the node, which may be this one, and the account there.

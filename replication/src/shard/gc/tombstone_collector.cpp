@@ -55,7 +55,7 @@ net::task<> tombstone_collector::collect() {
         co_return;
     }
     round.last_change = objects_.changes();
-    removals_.due = net::later(round.began, options_.interval);
+    removals_.next.set(round.began, options_.interval, census_.hurried_pause());
 
     batch_vector stable;
     std::uint64_t list = 0;
@@ -160,7 +160,7 @@ net::task<> tombstone_collector::free_inside_objects(collection& round) {
 
 net::task<> tombstone_collector::erase_removed_objects(collection& round) {
     const bool is_first = barriers_.is_first_member();
-    const bool is_revisit = removals_.revisit_due <= round.began;
+    const bool is_revisit = removals_.revisit_due <= round.began || census_.needs_collection();
     bool has_left_any = false;
     for (std::size_t index = 0; (index = objects_.table().find_removed(index)) != no_index; ++index) {
         // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
@@ -249,12 +249,13 @@ net::monotonic_time tombstone_collector::search_due() const noexcept {
     return std::max(search_.due, search_.rest_until);
 }
 
-net::monotonic_time tombstone_collector::removals_due() const noexcept {
+net::monotonic_time tombstone_collector::removals_due() const {
     if (objects_.table().removed() == 0) {
         return net::no_deadline;
     }
-    return objects_.last_removal() > removals_.collected ? removals_.due
-                                                         : std::max(removals_.due, removals_.revisit_due);
+    return objects_.last_removal() > removals_.collected
+               ? removals_.next.due(census_.needs_collection())
+               : std::max(removals_.next.usual, removals_.revisit_due);
 }
 
 net::monotonic_time tombstone_collector::unblock_if_due() {

@@ -22,6 +22,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/procedure.hpp"
+#include "shard/gc/memory_census.hpp"
 #include "shard/progress/barriers.hpp"
 #include "shard/replicator/replicator.hpp"
 
@@ -39,10 +40,10 @@ class tombstone_collector {
 public:
     /// The references must outlive the collector. `is_copying` is true during a repair or a snapshot.
     tombstone_collector(procedure& runner, object_store& objects, replicator& delta,
-                        const member_list& members, barriers& rounds, const gc_options& options,
-                        std::function<bool()> is_copying) noexcept
+                        const member_list& members, barriers& rounds, const memory_census& census,
+                        const gc_options& options, std::function<bool()> is_copying) noexcept
         : procedure_(runner), objects_(objects), delta_(delta), members_(members), barriers_(rounds),
-          options_(options), is_copying_(std::move(is_copying)) {}
+          census_(census), options_(options), is_copying_(std::move(is_copying)) {}
 
     /// The body of the procedure, which must be restarted when the node has a new incarnation.
     [[nodiscard]] net::task<> run();
@@ -88,11 +89,11 @@ private:
 
     /// The schedule of the visits to removed objects.
     struct removal_plan {
-        net::monotonic_time due{};
+        cleanup_time next;
         /// The `last_change` of the previous collection.
         std::uint64_t collected = 0;
         /// Usually the first member retires removed objects (crdt::retiring) on behalf of all members. At
-        /// `revisit_due`, this node itself retires the remaining ones with no change after `left_until`.
+        /// `revisit_due`, or while memory is short, this node itself retires the remaining ones with no change after `left_until`.
         net::monotonic_time revisit_due = net::no_deadline;
         std::uint64_t left_until = 0;
     };
@@ -124,7 +125,7 @@ private:
     /// Returns the time to wait for the next search, if there is a new reason for one.
     [[nodiscard]] std::optional<net::nanoseconds> find_search_delay() const noexcept;
     [[nodiscard]] net::monotonic_time search_due() const noexcept;
-    [[nodiscard]] net::monotonic_time removals_due() const noexcept;
+    [[nodiscard]] net::monotonic_time removals_due() const;
     /// Schedules a new visit of all objects if some are no longer blocked. Returns the latest time for the next call.
     net::monotonic_time unblock_if_due();
 
@@ -133,6 +134,7 @@ private:
     replicator& delta_;
     const member_list& members_;
     barriers& barriers_;
+    const memory_census& census_;
     const gc_options& options_;
     std::function<bool()> is_copying_;
     const procedure::condition may_free_ = [this] {

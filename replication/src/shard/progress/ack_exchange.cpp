@@ -305,7 +305,7 @@ net::monotonic_time ack_exchange::next_page(net::monotonic_time now) const noexc
 }
 
 bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
-    return to.page_due <= now || to.reported_phase != phase_ || to.probes.has_unanswered();
+    return to.page_due <= now || to.reported_phase != phase_ || to.probes.has_unanswered() || to.owes_times;
 }
 
 bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
@@ -381,6 +381,9 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     if (is_periodic || own.tells_neighbours) {
         add_rival(to, rows);
     }
+    if (std::exchange(to.owes_times, false)) {
+        add_neighbour_times(to, rows);
+    }
     const bool tells_all = to.others.has_sent_all();
     if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.probes.has_unsent() &&
         tells_all == to.has_relayed_all && to.reported_empty_hops == empty_hops_) {
@@ -406,6 +409,20 @@ void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& 
     if (latest != to.peer && by_peer_.contains(latest)) {
         std::erase_if(rows, [&](const codec::peer_ack& each) { return each.about.node == latest.node; });
         rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+    }
+}
+
+void ack_exchange::add_neighbour_times(const peer_link& to, std::vector<codec::peer_ack>& rows) const {
+    // Such a row has the meaning of a relayed one: a peer that has this node's batches has all that the node had then.
+    for (const node_id node : around_.linked()) {
+        const known_peer* const known = peers_.find(node);
+        const auto is_about = [node](const codec::peer_ack& each) {
+            return each.about.node == node;
+        };
+        if (known != nullptr && known->joined_us != 0 && node != to.peer.node && node != peers_.self() &&
+            are_linked(to.peer, node) && std::ranges::none_of(rows, is_about)) {
+            rows.push_back({.about = to_wire(known->replica), .joined_us = known->joined_us});
+        }
     }
 }
 
@@ -440,15 +457,34 @@ void ack_exchange::owe_pages(net::monotonic_time now) noexcept {
     }
 }
 
-void ack_exchange::request_times(net::monotonic_time now) {
-    if (now < next_time_request_ || objects_.is_time_provisional()) {
-        return;
-    }
+bool ack_exchange::can_ask_for_times() const {
     // A member without a link is either absent, and holds the time back anyway, or reports through relays.
     const auto is_linked = [this](node_id node) {
         return around_.is_linked(node);
     };
-    if (!std::ranges::all_of(awaited_members(peers_, members_), is_linked)) {
+    return !objects_.is_time_provisional() &&
+           std::ranges::all_of(awaited_members(peers_, members_), is_linked);
+}
+
+bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause) {
+    if (!can_ask_for_times()) {
+        return false;
+    }
+    if (now >= next_hurried_request_) {
+        next_hurried_request_ = net::later(now, std::max(pause, pace().round()));
+        // The first answers bring the members' times. The next probes pass these on, and their answers are settled.
+        for (auto& [id, link] : links_) {
+            if (!link.probes.awaits_answer()) {
+                link.owes_times = true;
+                static_cast<void>(ask(id));
+            }
+        }
+    }
+    return true;
+}
+
+void ack_exchange::request_times(net::monotonic_time now) {
+    if (now < next_time_request_ || !can_ask_for_times()) {
         return;
     }
     // Expired data stays in memory until the next answer.

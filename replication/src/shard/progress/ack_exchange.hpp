@@ -171,6 +171,10 @@ public:
     /// Makes sleeping members exchange their times. Repeat the call until stable_time() is late enough.
     void request_times(net::monotonic_time now);
 
+    /// Makes stable_time() advance within two calls, even if no other member asks for times. Ignores calls within `pause`
+    /// of the last one. Returns false if asking is useless, since a member is not linked or the time is provisional.
+    [[nodiscard]] bool hurry_times(net::monotonic_time now, net::nanoseconds pause);
+
     // --- The phase of this node.
 
     /// Sets the phase, which is reported to peers. It is `open` at first.
@@ -296,6 +300,9 @@ private:
     void acknowledge(peer_link& to, std::vector<codec::vector_entry> entries);
     /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
     void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
+    /// Adds the times of the nodes that report to the peer by themselves.
+    void add_neighbour_times(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
+    [[nodiscard]] bool can_ask_for_times() const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_ack(const peer_link& from, const codec::ack& message);
@@ -353,6 +360,7 @@ private:
     std::uint32_t empty_hops_ = 0;
     bool may_miss_members_ = false;
     net::monotonic_time next_time_request_{};
+    net::monotonic_time next_hurried_request_{};
     std::function<bool()> expects_peers_ = [] {
         return false;
     };

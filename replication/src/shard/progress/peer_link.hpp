@@ -95,6 +95,8 @@ struct peer_link {
     net::monotonic_time page_due{};
     /// True if the next page must be sent even if the link is idle.
     bool owes_page = true;
+    /// True if the next ack must have the times of all members (ack_exchange::hurry_times).
+    bool owes_times = false;
     /// The number of times that `page_due` has passed.
     std::int64_t pages = 0;
     std::uint64_t neighbours_revision = 0;

@@ -462,8 +462,8 @@ void object_store::set_disk_full(bool is_full) noexcept {
 }
 
 bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
-    return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
-           versions_.unknown_to(type) == 0 && key.size() <= options_.key_bytes_max && absence_error_.empty();
+    return accepts_changes() && !(is_disk_full_ && type.kept() != durability::memory) &&
+           versions_.unknown_to(type) == 0 && key.size() <= options_.key_bytes_max;
 }
 
 void object_store::update_restriction() noexcept {

@@ -48,8 +48,10 @@ public:
     /// Removes expired data, for a type that implements expiry by itself. All copies have every change that was made
     /// before `stable_time`. Called within a second of each change, and repeatedly while a deadline has passed, even if
     /// the shard was idle. Returns the earliest remaining deadline, nothing if there is none, or 0 to be called again
-    /// in the next turn of the loop. All times are cluster times in microseconds.
-    [[nodiscard]] virtual std::optional<std::uint64_t> sweep(std::uint64_t stable_time) = 0;
+    /// in the next turn of the loop. All times are cluster times in microseconds. While `is_memory_short`, the calls
+    /// are more frequent, and a copy should not leave the work to the others.
+    [[nodiscard]] virtual std::optional<std::uint64_t> sweep(std::uint64_t stable_time,
+                                                             bool is_memory_short) = 0;
 };
 
 using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;

@@ -21,6 +21,9 @@ struct session_tuning {
     std::size_t unauthenticated_max = 128;
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
+    /// Time limit for connecting to a peer.
+    net::nanoseconds connect_deadline = std::chrono::seconds(5);
+
     /// Time limit for telling the peer why this node closes a session.
     net::nanoseconds close_timeout = std::chrono::seconds(1);
 

@@ -285,18 +285,46 @@ public:
     /// While this is set, is_memory_full() is false. Returns the previous setting.
     bool allow_excess(bool allows) noexcept { return std::exchange(allows_excess_, allows); }
 
-    /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change()
-    /// cannot tell such a change from a removal.
-    void check_memory() const {
-        if (is_memory_full()) [[unlikely]] {
+    /// Evicts cached objects, from any store of the node, if the memory is nearly full. Returns true if the node has a
+    /// cache, and room for a write. References into cached objects stay valid only if note_read() was called for them
+    /// since the last tick.
+    [[nodiscard]] bool make_room() { return make_room_ && make_room_(); }
+
+    /// Sets the function behind make_room(); null if the node has no cache.
+    void set_evictor(std::function<bool()> make_room) noexcept { make_room_ = std::move(make_room); }
+
+    /// Calls make_room(), and returns false if a change that may add data must be refused. Call it before such a change:
+    /// edit() and change() cannot tell it from a removal.
+    [[nodiscard]] bool admit_growth() { return make_room() || !is_memory_full(); }
+
+    /// Like admit_growth(), but throws errc::memory_full.
+    void check_memory() {
+        if (!admit_growth()) [[unlikely]] {
             refuse_growth();
         }
+    }
+
+    /// Records that the program has read an object, which protects a cached one from eviction. `index` may be no_index.
+    void note_read(std::size_t index) const {
+        if (on_read_) {
+            on_read_(index);
+        }
+    }
+
+    /// Sets the function behind note_read(); null removes it.
+    void set_read_observer(std::function<void(std::size_t)> on_read) noexcept {
+        on_read_ = std::move(on_read);
     }
 
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
 
     void reset_strict_changes() noexcept { has_strict_changes_ = false; }
+
+    /// False if all local changes are refused, whatever their type and key.
+    [[nodiscard]] bool accepts_changes() const noexcept {
+        return !is_frozen() && !is_reloading_ && absence_error_.empty();
+    }
 
     /// Returns false if changing an object with this type and key would throw. check_change() throws that error.
     [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
@@ -594,6 +622,8 @@ private:
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
     std::string absence_error_;
+    std::function<void(std::size_t)> on_read_;
+    std::function<bool()> make_room_;
     std::size_t exceeded_share_ = 0;
     bool allows_excess_ = false;
     bool is_reloading_ = false;

@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+"""Near --memory-max, peers free expired keys at once and evict cached ones, instead of refusing writes.
+
+  full_memory.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
+
+Each round writes about as much as the limit, to ordinary and to placed keys.
+"""
+
+import time
+
+import judge
+from judge import expect, say
+from peers.processes import Cluster, Delayed, within
+from peers.resp import ReplyError, encode
+from raft_group import ask, start_group, until_served
+
+LIMIT = 32 << 20
+OPTIONS = ("--memory-max", LIMIT, "--placed-prefix", "placed:", "--placed-shards", 4)
+
+
+def info(peer, name):
+    return dict(line.split(":", 1) for line in ask(peer, "INFO").splitlines() if ":" in line)[name]
+
+
+def write(client, commands):
+    """Waits for the other peers, too, so that a slow machine builds up no backlog."""
+    client.socket.sendall(b"".join(map(encode, [*commands, ("WAIT", 2, 10_000)])))
+    for reply in [client.element() for _ in range(len(commands) + 1)]:
+        if isinstance(reply, ReplyError):
+            raise Delayed(f"expected no refusal of {commands[0][1]} and the following keys, found {reply}")
+
+
+def check_expiry(peers, prefix, rounds):
+    """At most a tenth of the limit is alive."""
+    with peers[1].client() as client:
+        for step in range(40 * rounds):
+            write(client, [("SET", f"{prefix}{step}.{each}", "x" * 50_000, "PX", 50) for each in range(20)])
+            time.sleep(0.025)
+    say(f"{40 * rounds} MB of short-lived keys with the prefix {prefix} were accepted")
+
+
+def check_eviction(peers, rounds):
+    count = 2000 * rounds
+    evicted_before = sum(int(info(peer, "evicted_keys")) for peer in peers)
+    with peers[0].client() as client:
+        write(client, [("SET", "session", "kept"), ("SET", "cache:read", "kept")])
+        for first in range(0, count, 20):
+            write(client, [("SET", f"cache:{number}", "x" * 20_000, "EX", 3600) for number in range(first, first + 20)])
+            expect(client("GET", "cache:read") == "kept", "expected that a key which is read all the time stays")
+        expect(client("INCR", "hits") == 1, "expected that a full cache leaves room for a counter")
+        expect(until_served(peers[0], "SET", "raft:lock", "me", "NX", "PX", 5000) == "OK", "expected room for a lock")
+    expect(ask(peers[2], "GET", "session") == "kept", "expected that other keys are never evicted")
+    within(10, lambda: len({len(ask(peer, "KEYS", "cache:*")) for peer in peers}) == 1, "all peers to have the same keys")
+    left = len(ask(peers[0], "KEYS", "cache:*")) - 1
+    evicted = sum(int(info(peer, "evicted_keys")) for peer in peers) - evicted_before
+    expect(left * 20_000 > LIMIT / 4, f"expected the cache to keep much of the limit, found {left} keys")
+    expect(count - left <= evicted < 2 * (count - left), f"expected about {count - left} evictions, found {evicted}")
+    within(10, lambda: ask(peers[0], "DBSIZE") - ask(peers[0], "EXISTS", "raft:lock") == left + 3, "DBSIZE to omit evicted keys")
+    expect(info(peers[0], "maxmemory_policy") == "allkeys-lru", "expected a policy that evicts")
+    say(f"{left} of {count} cached keys are left after {evicted} evictions")
+
+
+def judge_memory(given, _):
+    with Cluster(given.program) as cluster:
+        peers = start_group(cluster, options=(*OPTIONS, "--cache-prefix", "cache:"))
+        within(30, lambda: all(info(peer, "placed_settled") == "1" for peer in peers), "the shards to be placed")
+        for prefix in "brief:", "placed:":
+            check_expiry(peers, prefix, given.rounds)
+        # Sanitizers replace the allocator, so that the peer cannot count its memory.
+        if int(info(peers[0], "used_memory")) < 1 << 20:
+            judge.skip("this build does not count its memory")
+        check_eviction(peers, given.rounds)
+
+
+if __name__ == "__main__":
+    judge.run(judge_memory, __doc__, rounds=10, short_rounds=1)
