@@ -80,6 +80,7 @@ struct caching_nodes : test_cluster {
         for (test_node& each : add_mesh(3)) {
             each.options.memory_max = 16UL << 20;
             each.options.cache_prefixes = {"cache:"};
+            each.types.add<crdt::expiring<names>>("page");
         }
     }
 
@@ -178,7 +179,8 @@ BOOST_FIXTURE_TEST_CASE(three_writers_evict_no_more_than_one_and_other_data_take
     BOOST_TEST(left >= entries_max - 20 - 5);
     BOOST_TEST(left <= entries_max - 20 + 5);
     BOOST_TEST(count(2, "cache:", 205, 300) == 95U);
-    BOOST_TEST(evicted(1) + evicted(2) + evicted(3) < (300 - left) * 3 / 2);
+    // Writers that act at the same moment may evict the same object.
+    BOOST_TEST(evicted(1) + evicted(2) + evicted(3) < 2 * (300 - left));
 
     std::size_t more = 0;
     const auto add_other_data = [&] {

@@ -56,11 +56,15 @@ bool evictor::make_room() {
     }
     // Evictions take a moment to free their memory, so a write may exceed the limit. But their tombstones stay for as long
     // as a member is awaited, and would then grow without a bound.
-    return census_.used_bytes() <= limit + (has_objects ? limit / 8 : 0);
+    const std::size_t used = census_.used_bytes();
+    return used <= limit ||
+           (has_objects && used <= limit + limit / 8 + std::min(unpacked_bytes(), limit / 16));
 }
 
 net::monotonic_time evictor::serve(net::monotonic_time now, bool has_changes) {
     epoch_ = static_cast<std::uint16_t>(epoch_ % std::numeric_limits<std::uint16_t>::max() + 1);
+    changes_at_tick_ = changes_;
+    evicted_at_tick_ = evicted_;
     if (has_changes || is_behind_) {
         // The higher mark leaves the choice to a node whose clients write, and so probably knows what they read.
         is_behind_ = lower_to(own_mark() + census_.memory_max() / 16);
@@ -68,15 +72,29 @@ net::monotonic_time evictor::serve(net::monotonic_time now, bool has_changes) {
     return is_behind_ ? now : net::no_deadline;
 }
 
+std::size_t evictor::unpacked_bytes() const noexcept {
+    std::size_t bytes = 0;
+    for (const eviction_queue* const each : queues_) {
+        bytes += each->objects_.briefly_unpacked() * each->unpacked_object_bytes_;
+    }
+    return bytes;
+}
+
 std::size_t evictor::measure() const {
-    // The eviction of a small object frees little until its tombstone is collected. Evicting further ones in the meantime
-    // would empty the cache, and gain nothing.
+    // Writes, evictions and collections all unpack their objects, which makes a small one several times as large. Its
+    // eviction also frees little until the tombstone is collected. Evicting for either would empty the cache.
+    const std::size_t passing = unpacked_bytes() + (are_objects_small_ ? census_.tombstone_bytes() : 0);
     const std::size_t used = census_.used_bytes();
-    return used - (are_objects_small_ ? std::min(used, census_.tombstone_bytes()) : 0);
+    return used - std::min(used, passing);
 }
 
 bool evictor::lower_to(std::size_t mark) {
-    // The gauge lags: a removal first unpacks the object, and then leaves a gap in a slab, or a table that is freed in
+    // Until the next tick, each eviction of a small object takes memory. So these only keep pace with the writes.
+    const std::uint32_t writes = changes_ - changes_at_tick_;
+    if (are_objects_small_ && evicted_ - evicted_at_tick_ >= evictions_per_step + 2 * std::uint64_t{writes}) {
+        return true;
+    }
+    // The gauge lags: a removal may leave only a gap in a slab, or a table that is freed in
     // steps. So the estimated size counts as freed until the gauge has fallen by as much.
     const std::size_t before = measure();
     const std::size_t fallen = measured_ - std::min(measured_, before);
@@ -205,6 +223,7 @@ void eviction_queue::note_change(const stored_object& object) noexcept {
             return;
         }
         ++owner_.size_;
+        unpacked_object_bytes_ = std::max(unpacked_object_bytes_, object.type().object_bytes());
         append(index);
     }
 }

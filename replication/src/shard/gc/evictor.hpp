@@ -58,8 +58,10 @@ private:
     [[nodiscard]] std::size_t own_mark() const noexcept;
     /// Evicts a limited number of objects if the node is above `mark`. Returns true if the limit has ended the step.
     bool lower_to(std::size_t mark);
-    /// Returns the memory in use, less that of the tombstones which further evictions would only add to.
+    /// Returns the memory in use, less the parts that go by themselves, and that evictions would only add to.
     [[nodiscard]] std::size_t measure() const;
+    /// Estimates the memory that the stores with cached objects will free by packing.
+    [[nodiscard]] std::size_t unpacked_bytes() const noexcept;
 
     struct step {
         std::size_t objects = 0;
@@ -80,6 +82,9 @@ private:
     std::uint32_t changes_ = 0;
     /// Differs after each tick, and is never 0.
     std::uint16_t epoch_ = 1;
+    /// The values of `changes_` and `evicted_` at the last tick.
+    std::uint32_t changes_at_tick_ = 0;
+    std::uint64_t evicted_at_tick_ = 0;
     /// The objects that the hand has spared and evicted since it began at the oldest.
     std::size_t spared_in_round_ = 0;
     std::size_t evicted_in_round_ = 0;
@@ -158,6 +163,8 @@ private:
     std::uint32_t newest_ = none;
     /// The next object to visit; `none` if the hand has passed the newest.
     std::uint32_t hand_ = none;
+    /// The size of the largest type that the queue has had.
+    std::size_t unpacked_object_bytes_ = 0;
     std::uint64_t evicted_ = 0;
 };
 

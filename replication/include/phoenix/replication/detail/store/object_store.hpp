@@ -381,6 +381,9 @@ public:
     /// Returns the time for the next call. Also call this after pending changes were settled.
     net::monotonic_time pack(net::monotonic_time now) noexcept;
 
+    /// About the number of objects that are unpacked only until pack() finds them without pending changes.
+    [[nodiscard]] std::size_t briefly_unpacked() const noexcept;
+
     /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
     void set_packing_alert(std::function<void()> alert) noexcept;
 
