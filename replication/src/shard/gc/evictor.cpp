@@ -16,8 +16,10 @@ namespace phoenix::replication {
 
 namespace {
 
-/// The limits of one step. Each evicted object stays unpacked until its removal is in a batch.
+/// The limits of one step. An evicted object stays unpacked until its removal is in a batch, so the eviction of a small
+/// one takes memory at first.
 constexpr std::size_t evictions_per_step = 1024;
+constexpr std::size_t small_evictions_per_step = 256;
 constexpr std::size_t eviction_visits_per_step = 16 * evictions_per_step;
 /// A step frees this much beyond the mark, so that only a few of many small writes need one.
 constexpr std::size_t eviction_surplus_bytes = 16UL * 1024;
@@ -91,7 +93,8 @@ std::size_t evictor::measure() const {
 bool evictor::lower_to(std::size_t mark) {
     // Until the next tick, each eviction of a small object takes memory. So these only keep pace with the writes.
     const std::uint32_t writes = changes_ - changes_at_tick_;
-    if (are_objects_small_ && evicted_ - evicted_at_tick_ >= evictions_per_step + 2 * std::uint64_t{writes}) {
+    if (are_objects_small_ &&
+        evicted_ - evicted_at_tick_ >= small_evictions_per_step + 2 * std::uint64_t{writes}) {
         return true;
     }
     // The gauge lags: a removal may leave only a gap in a slab, or a table that is freed in
@@ -134,11 +137,12 @@ evictor::step evictor::evict(std::size_t bytes) {
         std::ranges::make_heap(hands, {}, &eviction_queue::age);
     };
     gather_hands();
+    const std::size_t objects_max = are_objects_small_ ? small_evictions_per_step : evictions_per_step;
     step done;
     bool has_met_reads = false;
     // Three visits for each object reach all that may be evicted now.
     for (std::size_t visits = 0; done.bytes < bytes && visits < 3 * objects; ++visits) {
-        if (done.objects == evictions_per_step || visits == eviction_visits_per_step) {
+        if (done.objects == objects_max || visits == eviction_visits_per_step) {
             // A further step would be in vain if none of the objects could be changed.
             done.is_cut_short = done.objects > 0 || has_met_reads;
             break;
@@ -278,7 +282,9 @@ std::size_t eviction_queue::visit() {
         if (!objects_.can_change(object.type(), object.key())) {
             return 0;
         }
-        const std::size_t bytes = memory_of(object) + sizeof(entry);
+        // The place of an unpacked object in the working set goes to another one.
+        const std::size_t reused = object.is_packed() ? 0 : object.block_bytes();
+        const std::size_t bytes = memory_of(object) - reused + sizeof(entry);
         objects_.remove(index);
         ++evicted_;
         return bytes;

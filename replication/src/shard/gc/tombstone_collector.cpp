@@ -162,11 +162,14 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
     const bool is_first = barriers_.is_first_member();
     const bool is_revisit = removals_.revisit_due <= round.began || census_.needs_collection();
     bool has_left_any = false;
+    // The number of objects that this turn must handle, whatever time that takes.
+    std::uint64_t owed = 0;
     for (std::size_t index = 0; (index = objects_.table().find_removed(index)) != no_index; ++index) {
         // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
         round.last_change = std::min(round.last_change, objects_.first_change_in_use() - 1);
         const std::uint64_t changed = objects_.at(index).changed();
         if (changed <= round.last_change && !skip_if_blocked(round, index)) {
+            owed -= owed > 0 ? 1U : 0U;
             const bool retires = is_first || (is_revisit && changed <= removals_.left_until);
             if (free_tombstones(round, index)) {
                 ++collected_objects_;
@@ -174,8 +177,13 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
                 has_left_any = true;
             }
         }
-        if (procedure_.spend()) {
+        if (procedure_.spend() && owed == 0) {
+            const std::uint64_t before = objects_.changes();
             co_await yield_while_freeing();
+            // In long turns, a fixed share of time would free fewer tombstones than evictions and expiry make.
+            owed = census_.needs_collection() ? std::min<std::uint64_t>(2 * (objects_.changes() - before),
+                                                                        4 * procedure::steps_per_turn)
+                                              : 0;
         }
     }
     removals_.collected = round.last_change;
