@@ -31,9 +31,9 @@ public:
 
     [[nodiscard]] net::loop& owner() const noexcept { return loop_; }
 
-    [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us) override {
+    [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us, bool is_memory_short) override {
         stable_time_ = stable_us / 1000;
-        if (keys_.sweep()) {
+        if (keys_.sweep(is_memory_short)) {
             return 0;
         }
         const unix_milliseconds deadline = keys_.next_deadline();

@@ -55,7 +55,7 @@ net::task<> tombstone_collector::collect() {
         co_return;
     }
     round.last_change = objects_.changes();
-    removals_.due = net::later(round.began, options_.interval);
+    removals_.next.set(round.began, options_.interval, census_.hurried_pause());
 
     batch_vector stable;
     std::uint64_t list = 0;
@@ -160,13 +160,16 @@ net::task<> tombstone_collector::free_inside_objects(collection& round) {
 
 net::task<> tombstone_collector::erase_removed_objects(collection& round) {
     const bool is_first = barriers_.is_first_member();
-    const bool is_revisit = removals_.revisit_due <= round.began;
+    const bool is_revisit = removals_.revisit_due <= round.began || census_.needs_collection();
     bool has_left_any = false;
+    // The number of objects that this turn must handle, whatever time that takes.
+    std::uint64_t owed = 0;
     for (std::size_t index = 0; (index = objects_.table().find_removed(index)) != no_index; ++index) {
         // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
         round.last_change = std::min(round.last_change, objects_.first_change_in_use() - 1);
         const std::uint64_t changed = objects_.at(index).changed();
         if (changed <= round.last_change && !skip_if_blocked(round, index)) {
+            owed -= owed > 0 ? 1U : 0U;
             const bool retires = is_first || (is_revisit && changed <= removals_.left_until);
             if (free_tombstones(round, index)) {
                 ++collected_objects_;
@@ -174,8 +177,13 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
                 has_left_any = true;
             }
         }
-        if (procedure_.spend()) {
+        if (procedure_.spend() && owed == 0) {
+            const std::uint64_t before = objects_.changes();
             co_await yield_while_freeing();
+            // In long turns, a fixed share of time would free fewer tombstones than evictions and expiry make.
+            owed = census_.needs_collection() ? std::min<std::uint64_t>(2 * (objects_.changes() - before),
+                                                                        4 * procedure::steps_per_turn)
+                                              : 0;
         }
     }
     removals_.collected = round.last_change;
@@ -249,12 +257,13 @@ net::monotonic_time tombstone_collector::search_due() const noexcept {
     return std::max(search_.due, search_.rest_until);
 }
 
-net::monotonic_time tombstone_collector::removals_due() const noexcept {
+net::monotonic_time tombstone_collector::removals_due() const {
     if (objects_.table().removed() == 0) {
         return net::no_deadline;
     }
-    return objects_.last_removal() > removals_.collected ? removals_.due
-                                                         : std::max(removals_.due, removals_.revisit_due);
+    return objects_.last_removal() > removals_.collected
+               ? removals_.next.due(census_.needs_collection())
+               : std::max(removals_.next.usual, removals_.revisit_due);
 }
 
 net::monotonic_time tombstone_collector::unblock_if_due() {

@@ -178,6 +178,10 @@ net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
     return working_set_->pack(now);
 }
 
+std::size_t object_store::briefly_unpacked() const noexcept {
+    return working_set_->guest_places();
+}
+
 void object_store::set_packing_alert(std::function<void()> alert) noexcept {
     working_set_->set_alert(std::move(alert));
 }
@@ -462,8 +466,8 @@ void object_store::set_disk_full(bool is_full) noexcept {
 }
 
 bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
-    return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
-           versions_.unknown_to(type) == 0 && key.size() <= options_.key_bytes_max && absence_error_.empty();
+    return accepts_changes() && !(is_disk_full_ && type.kept() != durability::memory) &&
+           versions_.unknown_to(type) == 0 && key.size() <= options_.key_bytes_max;
 }
 
 void object_store::update_restriction() noexcept {
