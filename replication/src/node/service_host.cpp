@@ -22,7 +22,7 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
-    raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
+    raft::service_settings settings{service_options_of(with_memory_shares(options)), options.bootstrap_expect,
                                     options.bootstrap_delay};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
     if (settings.directory.empty() && !options.directory.empty()) {
