@@ -44,27 +44,49 @@ dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, 
     if (has_all_live_) {
         made.removed = take_removed(count);
     } else {
-        // Steps grow with the rate of writes, in order to catch up with them.
-        const std::uint64_t before = std::exchange(known_dots_, context.count());
-        if (live_steps_++ > 0 && known_dots_ > before) {
-            count += 2 * std::min<std::uint64_t>(known_dots_ - before, 4 * count);
-        }
-        while (count > 0 && !has_all_live_) {
-            if (lap_.empty()) {
-                const std::uint64_t previous = std::exchange(lap_dots_, begin_lap(context));
-                has_all_live_ = lap_dots_ == 0;
-                if (previous > 0 && lap_dots_ >= previous - previous / 4) {
-                    // The writes are too fast. Only a lap in a single step can end the walk.
-                    count = std::numeric_limits<std::size_t>::max();
-                }
-            }
-            const causal_context passed = take_live(context, count, find, made.live);
-            note_removed(passed.common_with(context).without(made.live));
-        }
+        made.live = advance(context, count, find);
     }
     taken_.join(made.live);
     made.is_last = has_all_live_ && removed_.empty();
     return made;
+}
+
+dot_walk::step dot_walk::next_untaken(const causal_context& context, std::size_t count, const finder& find) {
+    const causal_context found = advance(context, count, find);
+    removed_.clear();
+    step made;
+    // without() would pass over all intervals of `taken_` in each step.
+    found.for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
+        for (dot each{replica, first}; each.counter <= last; ++each.counter) {
+            if (!taken_.contains(each)) {
+                made.live.insert(each);
+            }
+        }
+    });
+    made.is_last = has_all_live_;
+    return made;
+}
+
+causal_context dot_walk::advance(const causal_context& context, std::size_t count, const finder& find) {
+    // Steps grow with the rate of writes, in order to catch up with them.
+    const std::uint64_t before = std::exchange(known_dots_, context.count());
+    if (live_steps_++ > 0 && known_dots_ > before) {
+        count += 2 * std::min<std::uint64_t>(known_dots_ - before, 4 * count);
+    }
+    causal_context live;
+    while (count > 0 && !has_all_live_) {
+        if (lap_.empty()) {
+            const std::uint64_t previous = std::exchange(lap_dots_, begin_lap(context));
+            has_all_live_ = lap_dots_ == 0;
+            if (previous > 0 && lap_dots_ >= previous - previous / 4) {
+                // The writes are too fast. Only a lap in a single step can end the walk.
+                count = std::numeric_limits<std::size_t>::max();
+            }
+        }
+        const causal_context passed = take_live(context, count, find, live);
+        note_removed(passed.common_with(context).without(live));
+    }
+    return live;
 }
 
 bool dot_walk::has_missed(const causal_context& context, std::uint64_t live) const {

@@ -389,8 +389,9 @@ public:
         chains_.keep_only(writers);
     }
 
-    [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const noexcept {
-        return size() > unsliced_entries_max;
+    [[nodiscard]] bool is_large(slice_purpose purpose) const {
+        return size() > unsliced_entries_max ||
+               (purpose == slice_purpose::backup && heap_bytes({}) > unsliced_bytes_max);
     }
 
     [[nodiscard]] append_log slice(slice_cursor& cursor) const {

@@ -87,6 +87,14 @@ public:
     /// Adds these changes to the last step. `live` has all live dots of the state.
     void add_missed(const causal_context& context, const causal_context& live, step& last) const;
 
+    /// Like next(), for a caller that adds dots of its own choice to each step, and passes the result to add_taken().
+    /// Returns none of the taken dots, and no removed ones.
+    [[nodiscard]] step next_untaken(const causal_context& context, std::size_t count, const finder& find);
+
+    void add_taken(const causal_context& live) { taken_.join(live); }
+
+    [[nodiscard]] const causal_context& taken() const noexcept { return taken_; }
+
     /// Returns exactly `count` live dots, except in the last step, which has fewer. The state must not change.
     [[nodiscard]] step next_live(const causal_context& context, std::size_t count, const finder& find);
 
@@ -103,6 +111,9 @@ private:
         std::uint64_t last;
     };
 
+    /// Returns about `count` live dots of the laps.
+    [[nodiscard]] causal_context advance(const causal_context& context, std::size_t count,
+                                         const finder& find);
     /// Fills `lap_` with the dots that no lap has covered, and returns their number.
     std::uint64_t begin_lap(const causal_context& context);
     /// Moves up to `count` live dots from `lap_` to `live`, and reduces `count`. Returns the ranges that it has passed.
@@ -116,7 +127,7 @@ private:
     std::uint64_t lap_dots_ = 0;
     /// The dots of all laps so far.
     causal_context covered_;
-    /// The dots that next() has returned as live.
+    /// The dots that the steps have had as live.
     causal_context taken_;
     /// The number of dots in the state's context at the last step.
     std::uint64_t known_dots_ = 0;
