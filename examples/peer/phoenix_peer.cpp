@@ -323,7 +323,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (placed) {
         placed->run_requests_with(run);
     }
-    enable_restores(node, run, around, "keys", group, *raft_values);
+    enable_restores(node, run, "keys", group, *raft_values);
     run.access().configure(options.access);
     // This links tracing, so that the peer passes on the trace contexts of embedded nodes.
     node.on_trace([](const replication::trace_event&) {}).end();

@@ -20,34 +20,41 @@ namespace {
 
 constexpr std::string_view other_kind_of_key = "the prefixes now give the key another kind";
 
-/// `exempt` is the size of a temporary copy.
-void expect_free_memory(const executor& run, cluster& peers, std::size_t exempt = 0) {
-    if (run.options().memory_max != 0 && peers.used_memory() > run.options().memory_max + exempt) {
-        replication::throw_error(replication::errc::memory_full,
-                                 "restoring a backup: a peer has reached its memory limit");
-    }
-}
+using replication::restore_step;
 
 // --- Ordinary and placed keys.
 
-void write_saved_value(keyspace& keys, std::string_view key, const redis_value& saved) {
+void write_saved_value(keyspace& keys, std::string_view key, const redis_value& saved,
+                       const restore_step& step) {
     const crdt::timestamp time = keys.stamp();
-    keys.edit(key, [&](redis_value::editor& value) {
-        scalar::digits room;
-        value.start_anew();
-        if (saved.visible() == redis_value::type::string) {
+    const unix_milliseconds deadline = step.marker != 0 ? step.marker / 1000 : saved.deadline();
+    const bool is_whole = step.replaces && step.marker == 0;
+    scalar::digits room;
+    if (is_whole && saved.visible() == redis_value::type::string) {
+        // As in SET. After start_anew(), the value would not be plain, and would take more memory than the original.
+        keys.replace(key, [&](redis_value::editor& value) {
             value.set_string(saved.string().text(room), time);
-        } else if (saved.visible() == redis_value::type::set) {
-            for (const std::string_view member : saved.members()) {
+            if (deadline != never) {
+                value.set_deadline(deadline);
+            }
+        });
+        return;
+    }
+    keys.edit(key, [&](redis_value::editor& value) {
+        if (step.replaces) {
+            value.start_anew();
+        }
+        // A part cannot tell whether another one has a hash that hides its set. Strings are never divided.
+        if (!is_whole || saved.visible() == redis_value::type::set) {
+            for (const std::string_view member : saved.set()) {
                 value.add_member(member);
             }
-        } else {
-            for (const auto& [name, field] : saved.unsorted_fields()) {
-                value.set_field(name, field.text(room), time);
-            }
         }
-        if (saved.deadline() != never) {
-            value.set_deadline(saved.deadline());
+        for (const auto& [name, field] : saved.unsorted_fields()) {
+            value.set_field(name, field.text(room), time);
+        }
+        if (deadline != value.value().deadline()) {
+            value.set_deadline(deadline);
         }
     });
 }
@@ -70,32 +77,56 @@ void write_saved_value(keyspace& keys, std::string_view key, const redis_value& 
     });
 }
 
-/// Returns a block that writes a key, unless the key has changed since it had the version `seen`.
-[[nodiscard]] raft_request restoring_request(const std::string& key, const raft_value& saved,
-                                             key_version seen) {
-    raft_request block{.is_block = true};
-    block.watched.emplace(key, seen);
-    if (seen.revision != 0) {
-        block.commands.push_back({"DEL", key});
-    }
-    std::vector<std::string> words;
-    if (saved.visible() == redis_value::type::string) {
-        words = {"SET", key, *saved.string().written};
-    } else if (saved.visible() == redis_value::type::set) {
-        words = {"SADD", key};
-        for (const std::string_view member : saved.members()) {
-            words.emplace_back(member);
-        }
-    } else {
-        words = {"HSET", key};
-        for (const auto& [name, field] : saved.fields()) {
-            words.emplace_back(name);
-            words.push_back(*field.written);
-        }
-    }
-    block.commands.push_back(std::move(words));
-    return block;
+[[nodiscard]] bool has_restore_marker(const raft_value& value) noexcept {
+    return value.deadline() >= restore_step::markers_begin / 1000 &&
+           value.deadline() <= restore_step::markers_end / 1000;
 }
+
+/// Divides a saved value into commands that fit into one entry of the log each, unless a single element is larger.
+class value_commands {
+public:
+    /// The arguments must outlive the object.
+    value_commands(const std::string& key, const raft_value& saved) : key_(key), saved_(saved) {
+        if (const auto* const hash = std::get_if<raft_hash>(&saved.content)) {
+            next_field_ = hash->begin();
+        }
+    }
+
+    [[nodiscard]] bool is_done() const noexcept { return is_done_; }
+
+    [[nodiscard]] std::vector<std::string> next() {
+        if (saved_.visible() == redis_value::type::string) {
+            is_done_ = true;
+            return {"SET", key_, *saved_.string().written};
+        }
+        const auto* const hash = std::get_if<raft_hash>(&saved_.content);
+        std::vector<std::string> words{hash != nullptr ? "HSET" : "SADD", key_};
+        std::size_t bytes = 0;
+        const auto add = [&](std::string_view word) {
+            bytes += words.emplace_back(word).size() + element_overhead;
+        };
+        while (!is_done_ && bytes < raft_part::bytes_max / 4) {
+            if (hash != nullptr) {
+                add(next_field_->first);
+                add(next_field_->second);
+                is_done_ = ++next_field_ == hash->end();
+            } else {
+                const redis_value::page page = saved_.scan_members(next_member_, 1);
+                std::ranges::for_each(page.names, add);
+                next_member_ = page.next_cursor;
+                is_done_ = next_member_ == 0;
+            }
+        }
+        return words;
+    }
+
+private:
+    const std::string& key_;
+    const raft_value& saved_;
+    raft_hash::const_iterator next_field_;
+    std::uint64_t next_member_ = 0;
+    bool is_done_ = false;
+};
 
 /// Returns the encoded reply.
 [[nodiscard]] phoenix::net::task<std::string> propose_request(raft::group group,
@@ -112,33 +143,64 @@ void write_saved_value(keyspace& keys, std::string_view key, const redis_value& 
 }
 
 struct consensus_restore {
+    replication::node& node;
     raft::group group;
     const raft_keys& keys;
     const executor& run;
-    cluster& peers;
-    /// The memory that was in use before the saved keys were loaded.
-    std::shared_ptr<std::size_t> used_before = std::make_shared<std::size_t>();
 };
 
 [[nodiscard]] phoenix::net::task<> restore_consensus_key(consensus_restore to, const std::string& key,
                                                          const raft_value& saved, bool overwrite,
                                                          replication::restore_result& counts) {
-    std::string reply;
-    do {
+    phoenix::net::loop& here = co_await phoenix::net::this_loop();
+    const unix_milliseconds marker = restore_step::marker_for(here.random()) / 1000;
+    value_commands commands(key, saved);
+    std::vector<std::string> write = commands.next();
+    for (bool has_begun = false;;) {
         const replication::result<> current = co_await to.group.catch_up();
         current.throw_if_failed();
         const raft_value* const present = to.keys.find(key);
-        if (present != nullptr && !(overwrite && may_replace_key(*present, saved))) {
+        if (has_begun && (present == nullptr || present->expiry != marker)) {
+            ++counts
+                  .skipped["the consensus keys: a client or another restore has replaced the key meanwhile"];
+            co_return;
+        }
+        if (present != nullptr && !has_restore_marker(*present) &&
+            !(overwrite && may_replace_key(*present, saved))) {
             ++counts.present;
             co_return;
         }
-        const raft_request block = restoring_request(key, saved, to.keys.version(key));
-        reply = co_await propose_request(to.group, block);
-    } while (reply == "*-1\r\n" || reply.starts_with("-TRYAGAIN"));
-    if (reply.starts_with('-') || reply.find("\r\n-") != std::string::npos) {
-        ++counts.skipped["the consensus keys: the group has refused the value"];
-    } else {
-        ++counts.restored;
+        // The block has no effect if the key changes before it.
+        raft_request block{.is_block = true};
+        block.watched.emplace(key, to.keys.version(key));
+        if (present != nullptr && !has_begun) {
+            block.commands.push_back({"DEL", key});
+        }
+        block.commands.push_back(write);
+        if (!commands.is_done()) {
+            block.commands.push_back({"PEXPIREAT", key, std::to_string(marker)});
+        } else if (has_begun) {
+            block.commands.push_back({"PERSIST", key});
+        }
+        // The saved value is in memory until the key is complete, so it stands for the key in this check. It would count
+        // twice during the later steps, and beside a value of its own size that it replaces.
+        if (!has_begun && (present == nullptr || present->bytes() < saved.bytes() / 2)) {
+            co_await replication::unstable::until_room_for_restore(to.node);
+        }
+        const std::string reply = co_await propose_request(to.group, block);
+        if (reply == "*-1\r\n" || reply.starts_with("-TRYAGAIN")) {
+            continue;
+        }
+        if (reply.starts_with('-') || reply.find("\r\n-") != std::string::npos) {
+            ++counts.skipped["the consensus keys: the group has refused the value"];
+            co_return;
+        }
+        if (commands.is_done()) {
+            ++counts.restored;
+            co_return;
+        }
+        has_begun = true;
+        write = commands.next();
     }
 }
 
@@ -147,9 +209,6 @@ struct consensus_restore {
                                                           const replication::restore_options& options,
                                                           replication::restore_result& counts) {
     constexpr std::size_t concurrent_keys = 64;
-    const std::size_t used = to.peers.used_memory();
-    const std::size_t saved_bytes = used - std::min(used, *to.used_before);
-
     auto next = saved.records().lower_bound(options.prefix);
     const auto has_next = [&] {
         return next != saved.records().end() && next->first.starts_with(options.prefix);
@@ -157,10 +216,12 @@ struct consensus_restore {
     if (!options.prefix.empty() && !has_next()) {
         co_return; // the other keys need no majority of the group
     }
-    const raft_request raise = raft_keys::raise_request(saved.revision_at(last));
-    [[maybe_unused]] const std::string raised = co_await propose_request(to.group, raise);
+    // This function runs for each part of the snapshot, and one such request is enough.
+    if (const raft::log_index floor = saved.revision_at(last); to.keys.last_entry() < floor) {
+        const raft_request raise = raft_keys::raise_request(floor);
+        [[maybe_unused]] const std::string raised = co_await propose_request(to.group, raise);
+    }
     while (has_next()) {
-        expect_free_memory(to.run, to.peers, saved_bytes);
         std::vector<phoenix::net::task<>> writes;
         std::size_t bytes = 0;
         for (std::size_t visits = 0; visits < concurrent_keys && bytes < raft_part::bytes_max && has_next();
@@ -182,33 +243,31 @@ struct consensus_restore {
 
 } // namespace
 
-void enable_restores(replication::node& node, executor& run, cluster& peers, const std::string& group_name,
-                     raft::group group, const raft_keys& keys) {
-    const auto write = [&run, &peers](const replication::restore_target& target,
-                                      const replication::stored_object& saved) {
+void enable_restores(replication::node& node, executor& run, const std::string& group_name, raft::group group,
+                     const raft_keys& keys) {
+    const auto write = [&run](const replication::restore_target& target,
+                              const replication::stored_object& saved, const restore_step& step) {
         const bool is_placed = target.companion != nullptr;
         if (run.options().kind_of(saved.key()) != (is_placed ? key_kind::placed : key_kind::ordinary)) {
             return std::string(other_kind_of_key);
         }
-        expect_free_memory(run, peers);
         write_saved_value(is_placed ? placed_keys::keys_of(*target.companion) : run.keys(), saved.key(),
-                          replication::typed_object<redis_value>::from(saved).state());
+                          replication::typed_object<redis_value>::from(saved).state(), step);
         return std::string();
     };
     replication::unstable::enable_restore(
         node, replication::unstable::objects(node).types().at<redis_value>(), {write, true});
 
-    const consensus_restore to{group, keys, run, peers};
+    const consensus_restore to{node, group, keys, run};
     const auto propose = [to](const raft::state_machine& saved, raft::log_index last,
                               const replication::restore_options& options,
                               replication::restore_result& counts) {
         return restore_consensus_keys(to, static_cast<const raft_keys&>(saved), last, options, counts);
     };
-    const auto make_machine = [to] {
-        *to.used_before = to.peers.used_memory();
+    const auto make_machine = [] {
         return std::make_unique<raft_keys>();
     };
-    replication::enable_restore(node, group_name, {make_machine, propose});
+    replication::enable_restore(node, group_name, {make_machine, propose, true});
 }
 
 } // namespace resp

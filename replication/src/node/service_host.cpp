@@ -54,7 +54,7 @@ void service_host::attach(node_impl& core) {
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
     add(groups_);
-    backups.types = &core.data().objects().types();
+    backups.census = &core.data().census();
     add(backups.lock);
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {

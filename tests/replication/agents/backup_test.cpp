@@ -10,6 +10,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <ranges>
+
 namespace phoenix::replication::agents::backup_tests {
 
 using namespace std::chrono_literals;
@@ -304,6 +306,63 @@ BOOST_FIXTURE_TEST_CASE(a_field_whose_type_has_no_removal_is_overwritten, backup
     BOOST_TEST(restore({.overwrite = true}).restored == 1U);
     add(2, 1);
     BOOST_TEST(value_of(3, (*this)[3].total.read()).value() == 5);
+}
+
+struct archive {
+    field<log<int>> lines{policy::crdt.with_factor(1)};
+    field<log<int>> shared_lines{policy::crdt.on_all_nodes()};
+    field<std::string> page{policy::crdt.with_factor(2)};
+};
+
+BOOST_FIXTURE_TEST_CASE(large_fields_are_saved_and_restored_in_parts_wherever_they_are, backup_lab<archive>) {
+    constexpr int count = 5000;
+    const auto append_all = [](auto lines) {
+        for (int number = 0; number < count; ++number) {
+            lines.append(number);
+        }
+    };
+    apply(2, (*this)[2].lines.update(append_all));
+    apply(2, (*this)[2].shared_lines.update(append_all));
+    value_of(2, (*this)[2].lines.expire_after(1min));
+    propagate();
+    // Only one of the two nodes can have the placed field.
+    for (const node_id id : {1, 2}) {
+        BOOST_TEST(await(id, write_backup(node(id), "/monday")).fields == 2U);
+        BOOST_TEST(await(id, restore_backup(node(id), "/monday")).present == 2U);
+        apply(2, (*this)[2].lines.update([](auto lines) { lines.trim(10); }));
+        propagate();
+        const auto done = spawn(at(id), restore_backup(node(id), "/monday", {.overwrite = true}));
+        const object_store& store = testing::store_of((*this)[id].shared_lines);
+        const std::uint64_t changes = store.changes();
+        BOOST_TEST(await(done).restored == 2U);
+        BOOST_TEST(store.changes() - changes > 5U);
+        propagate();
+        for (field<log<int>>* const each : {&(*this)[3].lines, &(*this)[3].shared_lines}) {
+            BOOST_TEST(std::ranges::equal(value_of(3, each->read()), std::views::iota(0, count)));
+        }
+    }
+    world.run_for(1min);
+    BOOST_TEST(value_of(3, (*this)[3].lines.read()).empty());
+    BOOST_TEST(!value_of(3, (*this)[3].shared_lines.read()).empty());
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_are_full_of_fields_take_their_own_backup) {
+    testing::state_lab<archive> lab;
+    for (replication::testing::test_node& each : lab.nodes()) {
+        each.options.memory_max = 16UL * 1024 * 1024;
+    }
+    lab.bootstrap();
+    const std::string page(100'000, 'x');
+    std::uint64_t pages = 0;
+    const auto write_next = [&] {
+        agent<archive> each = lab.node(1).open_agent<archive>(std::to_string(pages));
+        return lab.await(1, each.page.set(page, consistency_level::all, 5s));
+    };
+    while (write_next().error != errc::memory_full) {
+        ++pages;
+    }
+    lab.await(1, write_backup(lab.node(1), "/monday"));
+    BOOST_TEST(lab.await(1, restore_backup(lab.node(1), "/monday", {.overwrite = true})).restored == pages);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

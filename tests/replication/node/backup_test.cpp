@@ -1,4 +1,5 @@
 // Backups of a running cluster, and restores into it and into a new one.
+#include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/raft/kv.hpp>
@@ -14,6 +15,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -47,17 +49,23 @@ using replication::counter;
 using name_set = set<std::string>;
 using price_map = map<std::string, std::string>;
 
+using page_map = map<int, std::string>;
+using vote_map = map<int, counter>;
+
+constexpr std::size_t small_memory = 16UL * 1024 * 1024;
+constexpr std::size_t page_bytes = 16'000;
 constexpr int cart_count = 40;
 constexpr const char* unfinished_backup = "/.backup-lab-1.new";
 
 /// Three nodes with directories, a keyspace of counters with two copies of each, and a raft::kv.
 class backup_lab : public test_cluster {
 public:
-    explicit backup_lab(bool has_group = true) {
+    explicit backup_lab(bool has_group = true, std::size_t memory_max = 0) {
         task_patience = 120s;
         for (test_node& added : add_mesh(3)) {
             added.options.directory = "/";
             added.options.bootstrap_expect = 3;
+            added.options.memory_max = memory_max;
             added.types = {};
             added.types.add<counter>();
             added.types.add<name_set>();
@@ -68,6 +76,9 @@ public:
             added.types.add<set<int>>();
             added.types.add<map<int, double>>();
             added.types.add<crdt::rw_set<int>>("tables");
+            added.types.add<page_map>();
+            added.types.add<vote_map>();
+            added.types.add<crdt::grow_set<int>>("tickets");
         }
         world.run_for(100ms);
         for (test_node& each : nodes()) {
@@ -75,6 +86,8 @@ public:
             spaces_.push_back(&space);
             add_ = space.define<counter, std::int64_t>(
                 "add", [](auto editor, std::int64_t amount) { editor.increment(amount); });
+            put_page_ = space.define<page_map, int>(
+                "put", [](auto pages, int number) { pages.put(number, std::string(page_bytes, 'x')); });
             if (has_group) {
                 static_cast<void>(each->open_kv("settings"));
             }
@@ -129,6 +142,15 @@ public:
         return added;
     }
 
+    /// Makes a restore at node 1 fail, as soon as `has_begun` returns true.
+    void interrupt_restore(const std::function<bool()>& has_begun) {
+        const running_restore& started = start_restore(1);
+        await(has_begun);
+        unstable::objects(*at(1)).freeze(errc::stopping);
+        await([&] { return static_cast<bool>(started.failure); });
+        unstable::objects(*at(1)).thaw();
+    }
+
     restore_result restore(restore_options options = {}) {
         restore_result done = await(1, restore_backup(*at(1), "/monday", std::move(options)));
         world.run_for(1s);
@@ -163,6 +185,34 @@ public:
         await(1, settings().erase("lock")).throw_if_failed();
     }
 
+    /// Adds a page to an ordinary object. Returns false if the memory is full.
+    bool put_page(const std::string& key, int number) {
+        if (at(1)->status(status_scope::brief).memory.is_full) {
+            return false;
+        }
+        at(1)->open<page_map>(key).update(
+            [number](auto pages) { pages.put(number, std::string(page_bytes, 'x')); });
+        world.run_for(2ms);
+        return true;
+    }
+
+    bool put_placed_page(const std::string& key, int number) {
+        return await(1, carts().update(*put_page_, key, number, consistency_level::all, 5s)).is_ok();
+    }
+
+    [[nodiscard]] std::size_t placed_pages(const std::string& key) {
+        return await(1, carts().read<page_map>(key, consistency_level::all, 5s)).value_or_throw().size();
+    }
+
+    /// Returns a key of whose shard node 1 has no copy.
+    [[nodiscard]] std::string remote_key() const {
+        std::string key = "book";
+        while (std::ranges::count(carts().status(carts().shard_of(key)).replicas, node_id(1)) > 0) {
+            key += "+";
+        }
+        return key;
+    }
+
     [[nodiscard]] std::int64_t total_in_carts() {
         std::int64_t total = 0;
         for (int number = 0; number < cart_count; ++number) {
@@ -193,6 +243,7 @@ private:
 
     std::vector<keyspace*> spaces_;
     std::optional<keyspace_operation<counter, std::int64_t>> add_;
+    std::optional<keyspace_operation<page_map, int>> put_page_;
 };
 
 /// Returns a predicate for an exception whose text contains all parts.
@@ -508,6 +559,198 @@ BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_misses_a_shard_leaves_no_file
         [](const auto& e) { return std::string(e.what()).find("shard") != std::string::npos; });
     BOOST_TEST(!lab.await(1, exists(unfinished_backup)));
     BOOST_TEST(!lab.await(1, exists("/monday")));
+}
+
+// --- Large objects, and the memory limit.
+
+BOOST_AUTO_TEST_CASE(a_map_that_fills_the_memory_is_restored_over_itself_in_small_steps) {
+    backup_lab lab(false, small_memory);
+    std::size_t pages = 0;
+    while (lab.put_page("book", static_cast<int>(pages))) {
+        ++pages;
+    }
+    auto book = lab[1]->open<page_map>("book");
+    book.expire_after(1h);
+    const std::optional<std::uint64_t> deadline = book.deadline();
+    BOOST_TEST(lab.await(1, write_backup(*lab[1], "/monday")).objects == 1U);
+
+    const auto& restoring = lab.start_restore(1, {.overwrite = true});
+    std::size_t smallest = pages;
+    std::size_t largest_step = 0;
+    std::size_t before = pages;
+    lab.await([&] {
+        const std::size_t size = book->size();
+        smallest = std::min(smallest, size);
+        largest_step = std::max(largest_step, size - std::min(size, before));
+        before = size;
+        return restoring.done || restoring.failure;
+    });
+    BOOST_TEST_REQUIRE(restoring.done.has_value());
+    BOOST_TEST(restoring.done->restored == 1U);
+    BOOST_TEST(smallest < 32U);
+    BOOST_TEST(largest_step < 32U);
+    lab.world.run_for(1s);
+    BOOST_TEST(lab[3]->open<page_map>("book")->size() == pages);
+    BOOST_TEST((lab[3]->open<page_map>("book").deadline() == deadline));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_placed_map_is_restored_at_full_replicas_unless_it_does_not_fit) {
+    backup_lab lab(false, small_memory);
+    const std::string key = lab.remote_key();
+    std::size_t pages = 0;
+    while (lab.put_placed_page(key, static_cast<int>(pages))) {
+        ++pages;
+    }
+    BOOST_TEST(lab.await(1, write_backup(*lab[1], "/monday")).keyspaces.at("carts") == 1U);
+    BOOST_TEST(lab.restore().present == 1U);
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
+    BOOST_TEST(lab.placed_pages(key) == pages);
+
+    lab.await(1, lab.carts().remove<page_map>(key, consistency_level::all, 5s)).throw_if_failed();
+    for (int number = 0; number < 200; ++number) {
+        lab.put_page("other", number);
+    }
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error,
+                          names_all({"0 keys were restored", key, "is incomplete", "raise the limit"}));
+    lab[1]->open<page_map>("other").remove();
+    BOOST_TEST(lab.restore().restored == 1U);
+    BOOST_TEST(lab.placed_pages(key) == pages);
+}
+
+BOOST_AUTO_TEST_CASE(a_large_object_is_saved_as_of_one_moment) {
+    constexpr int window = 3000;
+    backup_lab lab(false);
+    // Two nodes count each key, so its shares are far apart in the order of the slices.
+    for (const std::size_t id : {1U, 2U}) {
+        lab[id]->open<vote_map>("votes").update([](auto votes) {
+            for (int key = 0; key < window; ++key) {
+                votes.update(key, [](auto count) { count.increment(2); });
+            }
+        });
+    }
+    lab.world.run_for(1s);
+    auto votes = lab[1]->open<vote_map>("votes");
+    const auto saved = lab.spawn(lab[1], write_backup(*lab[1], "/monday"));
+    int first = 0;
+    int events = 0;
+    lab.await([&] {
+        if (++events % 20 == 0) {
+            votes.update([&](auto table) {
+                table.remove(first);
+                table.update(first + window, [](auto count) { count.increment(4); });
+                table.update(window - 1, [](auto count) { count.increment(); });
+            });
+            ++first;
+        }
+        return saved->has_value();
+    });
+    BOOST_TEST_REQUIRE(first < window);
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
+    BOOST_TEST_REQUIRE(votes->size() == std::size_t{window});
+    const auto moves = static_cast<int>(votes->find(window - 1)->value() - 4);
+    BOOST_TEST(moves > 0);
+    for (int key = moves; key < moves + window; ++key) {
+        BOOST_TEST_REQUIRE(votes->contains(key));
+        BOOST_TEST_REQUIRE((key == window - 1 || votes->find(key)->value() == 4));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_object_that_is_replaced_while_it_is_saved_keeps_none_of_its_earlier_parts) {
+    constexpr std::size_t pages = 100;
+    backup_lab lab(false);
+    auto book = lab[1]->open<page_map>("book");
+    const std::uint64_t empty_bytes = lab.await(1, write_backup(*lab[1], "/monday")).bytes;
+    bool has_void_parts = false;
+    // The object is replaced ever later, until that comes too late for the backup.
+    for (int delay = 10; book->size() != pages; delay += delay / 4) {
+        book.remove();
+        book.update([](auto table) {
+            for (std::size_t number = 0; number < pages; ++number) {
+                table.put(static_cast<int>(number), std::string(page_bytes, 'x'));
+            }
+        });
+        lab.world.run_for(1s);
+        const auto saved = lab.spawn(lab[1], write_backup(*lab[1], "/monday"));
+        int events = 0;
+        lab.await([&] { return ++events > delay; });
+        book.remove();
+        book.update([](auto table) { table.put(500, "new"); });
+        BOOST_TEST(lab.await(saved).objects == 1U);
+        BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
+        BOOST_TEST_REQUIRE(book->size() == (book->contains(500) ? 1 : pages));
+        has_void_parts = has_void_parts || (book->contains(500) && (*saved)->bytes > empty_bytes + 500);
+    }
+    BOOST_TEST(has_void_parts);
+}
+
+BOOST_AUTO_TEST_CASE(a_partial_object_never_counts_as_present_or_restored) {
+    constexpr std::size_t pages = 100;
+    backup_lab lab(false);
+    for (std::size_t number = 0; number < pages; ++number) {
+        lab.put_page("book", static_cast<int>(number));
+    }
+    lab.save();
+    auto book = lab[1]->open<page_map>("book");
+    book.remove();
+
+    const auto& overtaken = lab.start_restore(1);
+    lab.await([&] { return !book->empty(); });
+    book.remove();
+    book.update([](auto table) { table.put(500, "new"); });
+    lab.await([&] { return overtaken.done.has_value(); });
+    BOOST_TEST((overtaken.done->restored == 0U && overtaken.done->skipped.size() == 1U));
+    BOOST_TEST(book->size() == 1U);
+
+    book.remove();
+    lab.interrupt_restore([&] { return !book->empty(); });
+    lab.await(1, write_backup(*lab[1], "/tuesday"));
+    book.remove();
+    BOOST_TEST(lab.await(1, restore_backup(*lab[1], "/tuesday")).skipped.size() == 1U);
+    BOOST_TEST(book->empty());
+
+    lab.start_restore(2);
+    lab.await([&] { return !book->empty(); });
+    lab.lose(2);
+    BOOST_TEST_REQUIRE(book->size() < pages);
+    BOOST_TEST(lab.restore().restored == 1U);
+    BOOST_TEST((book->size() == pages && !book.deadline()));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_set_that_cannot_be_removed_is_completed_by_a_second_restore) {
+    constexpr int count = 5000;
+    std::vector<std::byte> file;
+    {
+        backup_lab lost(false);
+        lost[1]->open<crdt::grow_set<int>>("sold").update([](auto tickets) {
+            for (int number = 0; number < count; ++number) {
+                tickets.add(number);
+            }
+        });
+        lost.await(1, write_backup(*lost[1], "/monday"));
+        file = lost.await(1, load_whole_file("/monday"));
+    }
+    backup_lab lab(false);
+    lab.await(1, store_whole_file("/monday", file));
+    auto sold = lab[1]->open<crdt::grow_set<int>>("sold");
+    lab.interrupt_restore([&] { return !sold->empty(); });
+    BOOST_TEST_REQUIRE(sold->size() < std::size_t{count});
+    BOOST_TEST(lab.restore().restored == 1U);
+    BOOST_TEST(sold->size() == std::size_t{count});
+    BOOST_TEST(lab.restore().present == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_group_is_restored_part_by_part) {
+    backup_lab lab;
+    const std::string page(5 * page_bytes, 'x');
+    for (const char* const key : {"a", "b", "c"}) {
+        lab.await(1, lab.settings().put(key, page)).throw_if_failed();
+    }
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    lab.await(1, lab.settings().erase("a")).throw_if_failed();
+    lab.await(1, lab.settings().erase("c")).throw_if_failed();
+    const restore_result done = lab.restore();
+    BOOST_TEST((done.restored == 2U && done.present == 1U));
+    BOOST_TEST((lab.setting("c") == page));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

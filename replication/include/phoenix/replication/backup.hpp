@@ -85,7 +85,12 @@ struct restore_result {
 /// Verifies a backup, writes its keys to the cluster, and waits until a majority has them. It needs a majority of the
 /// members, and of each shard that gets keys. Otherwise, it writes nothing, and throws errc::unavailable with the
 /// shards and the missing nodes. Also throws like verify_backup(), and the errors of writes. After a failure, the keys
-/// written so far stay, and the call can be repeated at any node.
+/// written so far stay, the error counts them, and the call can be repeated at any node.
+///
+/// A large collection is written in parts. Readers see it grow, and it has a deadline in the year 2222 until it is
+/// complete. A repeated restore treats such a key as missing. The objects may exceed their share of
+/// node_options::memory_max by an eighth of that limit. Beyond that, the restore waits 10 seconds for free memory, and
+/// then throws errc::memory_full.
 ///
 /// Counters, logs and other types that are not idempotent would add up if two nodes wrote them. A restore of such keys,
 /// or of a partial backup, therefore needs all members and replicas. It waits while another node runs such a restore.
@@ -102,6 +107,10 @@ struct group_restorer {
     std::function<net::task<>(const raft::state_machine& saved, raft::log_index last,
                               const restore_options& options, restore_result& counts)>
         propose;
+    /// True if each of the state's stream_parts() can be restored without the others. propose() is then called for
+    /// each part, with a new machine that has only the snapshot() and that part. Otherwise, the whole saved state is
+    /// in memory beside the group's own.
+    bool has_independent_parts = false;
 };
 
 /// Lets this node restore a Raft group.

@@ -52,6 +52,9 @@ namespace phoenix::replication {
 ///   };
 ///
 /// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+///
+/// A type with deadlines and with the slices of crdt::slice_purpose::backup can add `static constexpr bool has_parts =
+/// true`. A large state is then saved in these slices, and write() adds each to the content of the earlier ones.
 template <class T>
 struct restore_traits {};
 

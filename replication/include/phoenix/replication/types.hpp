@@ -351,6 +351,7 @@ struct restore_traits<counter> {
 template <class Element>
 struct restore_traits<set<Element>> {
     static constexpr bool is_idempotent = true;
+    static constexpr bool has_parts = true;
 
     static void write(auto editor, const auto& saved) {
         for (const auto& each : saved) {
@@ -371,6 +372,16 @@ struct restore_traits<value<Value>> {
     }
 };
 
+namespace detail {
+
+template <class T>
+inline constexpr bool is_default_map = false;
+
+template <class Key, class Value>
+inline constexpr bool is_default_map<map<Key, Value>> = true;
+
+} // namespace detail
+
 template <class Key, class Value>
 struct restore_traits<map<Key, Value>> {
     static constexpr bool is_idempotent = [] {
@@ -379,10 +390,15 @@ struct restore_traits<map<Key, Value>> {
         }
         return true;
     }();
+    static constexpr bool has_parts = true;
 
     static void write(auto editor, typename map<Key, Value>::view saved) {
         for (const auto& each : saved.entries_) {
             if constexpr (detail::nestable<Value>) {
+                if constexpr (!is_idempotent && !detail::is_default_map<Value>) {
+                    // A counter or a log that has changed during the backup comes again, as a whole.
+                    editor.remove(each.key);
+                }
                 editor.update(each.key, [&](auto entry) { restore_traits<Value>::write(entry, each.value); });
             } else {
                 using assignment = typename detail::register_store<Value>::operations::set;

@@ -42,8 +42,11 @@ struct restore_target {
 };
 
 struct object_restorer {
-    /// Replaces the object that has the key of `saved`. Returns the reason if it skips the object, and otherwise "".
-    std::function<std::string(const restore_target& target, const stored_object& saved)> write;
+    /// Writes `saved` to the object with its key. Returns the reason if it skips the object, and otherwise "". Only a
+    /// type whose restore_traits have `has_parts`, or that cannot be removed, gets more than one step.
+    std::function<std::string(const restore_target& target, const stored_object& saved,
+                              const restore_step& step)>
+        write;
     /// True if it does no harm when two nodes write the same object. Otherwise, see restore_backup().
     bool is_idempotent = false;
 };
@@ -79,6 +82,9 @@ struct unstable {
     /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys.
     /// For objects in keyspaces, call it on all members.
     static void enable_restore(node& member, const object_type& type, object_restorer restorer);
+
+    /// Waits until this node has memory for the writes of a restore. Throws errc::memory_full like restore_backup().
+    [[nodiscard]] static net::task<> until_room_for_restore(node& member);
 };
 
 } // namespace phoenix::replication

@@ -55,7 +55,7 @@ public:
     void take_part_in(detail::backup_catalog& backups) {
         server().set_fence(backups.lock.ticket());
         backups.spaces[detail::fields_section] = std::make_unique<agents::detail::field_backup>(
-            context(), declared(), [this](std::string_view key) { return open_key(key); });
+            backups, context(), declared(), [this](std::string_view key) { return open_key(key); });
         for (const auto& field : declared().fields()) {
             backups.delegated_types.insert(field->stored->id());
         }

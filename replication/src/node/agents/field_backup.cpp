@@ -6,22 +6,27 @@
 
 #include "agents/fields/field_cell.hpp"
 #include "agents/fields/raft_backend.hpp"
+#include "node/backup/object_parts.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
 
 namespace {
 
+using replication::detail::backup_catalog;
 using replication::detail::backup_item;
 using replication::detail::backup_run;
 using replication::detail::backup_timeout;
 using replication::detail::backup_writer;
+using replication::detail::object_home;
 using replication::detail::restore_run;
 using replication::detail::saved_object;
 
@@ -76,6 +81,11 @@ void expect_answer(const result<>& status, const field_cell* placed) {
                                    : consistency_level::local;
 }
 
+[[nodiscard]] object_home home_in(const backup_catalog& catalog, const cell_home& home) {
+    return {home.space() != nullptr ? catalog.keyspaces.at(home.space()->options().name).get() : nullptr,
+            home.shard()};
+}
+
 /// Appends a field as a saved_object, unless it is empty. `has_quorum` is false if the Raft group has no majority.
 [[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, backup_run* run, bool has_quorum,
                                      crdt::byte_writer* out) {
@@ -116,8 +126,11 @@ public:
     struct has_value {};
 
     guarded_restoration(const field_definition& field, std::unique_ptr<field_operation> write,
-                        std::uint64_t deadline, bool overwrite) noexcept
-        : field_(field), write_(std::move(write)), deadline_(deadline), overwrite_(overwrite) {}
+                        std::uint64_t deadline, bool overwrite, bool has_room) noexcept
+        : field_(field), write_(std::move(write)), deadline_(deadline), overwrite_(overwrite),
+          has_room_(has_room) {}
+
+    [[nodiscard]] bool may_add_data() const noexcept override { return !has_room_; }
 
     /// Local fields are not restored.
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
@@ -152,6 +165,8 @@ private:
     std::unique_ptr<field_operation> write_;
     std::uint64_t deadline_;
     bool overwrite_;
+    /// True if a replica has passed backup_catalog::check_room(), whose limit is higher than that of updates.
+    bool has_room_;
 };
 
 /// Returns field_slot::write_again() for a state of the version `type`. Throws `refusal`.
@@ -188,13 +203,16 @@ void expect_applied(const result<>& status, const field_slot& slot) {
 }
 
 /// Returns the counter of restore_result to which the field adds. Throws like expect_applied().
-[[nodiscard]] net::task<std::uint64_t restore_result::*> write_field(field_slot* slot, saved_object object,
-                                                                     restore_run* run) {
+[[nodiscard]] net::task<std::uint64_t restore_result::*>
+write_field(const backup_catalog* catalog, field_slot* slot, saved_object object, restore_run* run) {
     const bool overwrite = run->rules.overwrite;
     const saved_field saved = saved_field::read(crdt::byte_reader(object.state));
     const field_definition& field = slot->definition();
     if (saved.deadline <= slot->context().store.wall_time()) {
         co_return &restore_result::expired;
+    }
+    if (saved.deadline >= restore_step::markers_begin && saved.deadline <= restore_step::markers_end) {
+        throw refusal(errc::invalid_request, replication::detail::saved_unfinished);
     }
     if (!slot->is_shared()) {
         throw refusal(errc::invalid_request,
@@ -216,11 +234,19 @@ void expect_applied(const result<>& status, const field_slot& slot) {
         slot->context().store.version_of(*field.stored) != field.stored->id()) {
         throw refusal(errc::unsupported_type, "it cannot be overwritten until the upgrade is finalized");
     }
-    std::unique_ptr<field_operation> write = std::make_unique<guarded_restoration>(
-        field, write_of(*slot, object.type, saved.state), saved.deadline, overwrite);
+    const auto write = [&](bool has_room) {
+        return slot->update(std::make_unique<guarded_restoration>(field,
+                                                                  write_of(*slot, object.type, saved.state),
+                                                                  saved.deadline, overwrite, has_room),
+                            consistency_level::local, backup_timeout);
+    };
     try {
-        const result<> written =
-            co_await slot->update(std::move(write), consistency_level::local, backup_timeout);
+        result<> written = co_await write(false);
+        if (written.error == errc::memory_full && slot->find_cell() != nullptr) {
+            const object_home home = home_in(*catalog, slot->find_cell()->home());
+            co_await run->parts.until_room(home);
+            written = co_await write(true);
+        }
         expect_applied(written, *slot);
     } catch (const guarded_restoration::has_value&) {
         co_return &restore_result::present;
@@ -233,6 +259,17 @@ void expect_applied(const result<>& status, const field_slot& slot) {
 
 } // namespace
 
+field_backup::field_backup(backup_catalog& catalog, field_context& context, const schema& declared,
+                           slot_opener open)
+    : catalog_(catalog), context_(context), declared_(declared), open_(std::move(open)) {
+    for (const auto& field : declared.fields()) {
+        if (field->cells->has_parts()) {
+            catalog.object_restorers[field->stored->id()] = {std::bind_front(&field_backup::write_part, this),
+                                                             field->is_restore_idempotent};
+        }
+    }
+}
+
 // --- Saving.
 
 struct field_backup::saving {
@@ -240,6 +277,8 @@ struct field_backup::saving {
     backup_run& run;
     bool has_quorum = true;
     std::vector<std::string> waiting = {};
+    /// The keys of the large fields. They come last, since the parts of one field must be adjacent.
+    std::set<std::string> large = {};
     /// Held while an item is added, since several shards are searched at once.
     net::semaphore turn{1};
 };
@@ -275,6 +314,35 @@ net::task<> field_backup::save(backup_writer& out, backup_run& run) {
         co_await search.run_in(context_, homes);
     }
     co_await save_waiting(&work);
+    co_await save_large(&work);
+}
+
+net::task<> field_backup::save_or_defer(std::shared_ptr<field_slot> slot, saving* work,
+                                        crdt::byte_writer* item) {
+    const field_definition& field = slot->definition();
+    if (field.has_cells() && field.cells->has_parts()) {
+        const object_home home = home_in(catalog_, slot->find_cell()->home());
+        const std::uint64_t type = context_.store.version_of(*field.stored);
+        const std::string& key = slot->key();
+        const bool is_large = co_await work->run.parts.is_large(home, type, key);
+        if (is_large) {
+            work->large.insert(key);
+            co_return;
+        }
+    }
+    co_await save_field(slot, &work->run, work->has_quorum, item);
+}
+
+net::task<> field_backup::save_large(saving* work) {
+    for (const std::string& key : work->large) {
+        const field_definition& field = *declared_.find_field(field_slot::field_in(key));
+        const cell_home place = cell_home::of(context_, field, key);
+        const object_home home = home_in(catalog_, place);
+        const std::uint64_t type = context_.store.version_of(*field.stored);
+        // The token names the writes that the survey of the shards has found at a majority.
+        causal_token* const seen = level_in(work->run, place).value().is_local() ? nullptr : &work->run.seen;
+        co_await work->run.parts.save(home, type, key, work->out, seen);
+    }
 }
 
 net::task<> field_backup::save_group(saving* work) {
@@ -323,7 +391,7 @@ net::task<> field_backup::save_waiting(saving* work) {
     std::vector<net::task<>> reads;
     for (const std::string& key : std::exchange(work->waiting, {})) {
         if (std::shared_ptr<field_slot> slot = open_(key); slot != nullptr && slot->is_shared()) {
-            reads.push_back(save_field(std::move(slot), &work->run, work->has_quorum, &item));
+            reads.push_back(save_or_defer(std::move(slot), work, &item));
         }
     }
     co_await net::when_all(std::move(reads));
@@ -354,6 +422,39 @@ void field_backup::plan(const saved_object& saved, restore_run& run) {
     }
 }
 
+result<object_home> field_backup::home_of(const saved_object& saved) {
+    const std::string_view name = field_slot::field_in(saved.key);
+    const field_definition* const field = declared_.find_field(name);
+    std::string obstacle;
+    if (field == nullptr) {
+        obstacle = "it is not in the schema";
+    } else if (!field->has_cells()) {
+        obstacle = fmt::format("it is in the tier {} now, which takes no large value",
+                               to_string(field->declared.consistency()));
+    } else if (context_.store.types().find(saved.type) != field->stored) {
+        obstacle = "the saved value has another type";
+    } else {
+        return result<object_home>::ok(home_in(catalog_, cell_home::of(context_, *field, saved.key)));
+    }
+    return result<>::rejected(errc::invalid_request, fmt::format("field {}: {}", name, obstacle));
+}
+
+std::string field_backup::write_part(const restore_target& target, const stored_object& saved,
+                                     const restore_step& step) {
+    const field_definition* const field = declared_.find_field(field_slot::field_in(saved.key()));
+    if (field == nullptr || field->stored != &saved.type()) {
+        return "a replica does not declare the field with this type";
+    }
+    std::uint64_t deadline = step.marker != 0 ? step.marker : saved.deadline();
+    if (const auto ttl = field->declared.ttl(); ttl && deadline == saved_field::never) {
+        // As in field_cell::deadline_after_update().
+        deadline = (target.objects.wall_time() + static_cast<std::uint64_t>(ttl->count())) / 2 * 2;
+    }
+    field->cells->write_part(target.objects, saved, step.replaces, deadline,
+                             {context_.store.self().node, context_.next_write_time()});
+    return {};
+}
+
 net::task<> field_backup::restore(std::span<const std::byte> objects, restore_run& run) {
     std::vector<net::task<>> writes;
     for (crdt::byte_reader in(objects); in.remaining() > 0;) {
@@ -368,7 +469,7 @@ net::task<> field_backup::restore_field(saved_object saved, restore_run& run) {
     std::string obstacle = "it is not in the schema";
     if (slot != nullptr) {
         try {
-            const auto count = co_await write_field(slot.get(), saved, &run);
+            const auto count = co_await write_field(&catalog_, slot.get(), saved, &run);
             ++(counts.*count);
             co_return;
         } catch (const refusal& why) {

@@ -10,6 +10,7 @@
 #include "cluster/member_list.hpp"
 #include "node/backup/backup_catalog.hpp"
 #include "node/backup/backup_file.hpp"
+#include "node/backup/object_parts.hpp"
 #include "node/list_keeper.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
@@ -23,6 +24,7 @@
 #include <exception>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 
 namespace phoenix::replication {
@@ -52,6 +54,10 @@ constexpr net::nanoseconds straggler_timeout = std::chrono::seconds(2);
 
 [[nodiscard]] detail::backup_catalog& backup_catalog_of(node& member) noexcept {
     return detail::client_access::services(member).backups;
+}
+
+[[nodiscard]] restore_target ordinary_objects_of(node& member) noexcept {
+    return {detail::node_access::objects(member), detail::client_access::changes(member)};
 }
 
 void expect_loaded_node(const node& member) {
@@ -117,42 +123,42 @@ struct shard_failures {
 
 /// One of the next two functions. `shards` is ascending, and the references outlive the task.
 using shard_step = net::task<> (*)(detail::shard_access& space, const std::string& name, shard_list shards,
-                                   consistency_level level, causal_token& seen, shard_failures& failed);
+                                   consistency_level level, net::nanoseconds timeout, causal_token& seen,
+                                   shard_failures& failed);
 
 /// Waits until the writes that `seen` names meet the level.
 [[nodiscard]] net::task<> spread_writes(detail::shard_access& space, const std::string& name,
-                                        shard_list shards, consistency_level level, causal_token& seen,
-                                        shard_failures& failed) {
-    const result<shard_list> spread =
-        co_await space.write_barrier(shards, level, detail::backup_timeout, &seen);
+                                        shard_list shards, consistency_level level, net::nanoseconds timeout,
+                                        causal_token& seen, shard_failures& failed) {
+    const result<shard_list> spread = co_await space.write_barrier(shards, level, timeout, &seen);
     failed.add(name, spread);
 }
 
 /// Reads at the level, and spreads the writes that this finds, so that all later reads find them, too.
 [[nodiscard]] net::task<> gather_writes(detail::shard_access& space, const std::string& name,
-                                        shard_list shards, consistency_level level, causal_token& seen,
-                                        shard_failures& failed) {
+                                        shard_list shards, consistency_level level, net::nanoseconds timeout,
+                                        causal_token& seen, shard_failures& failed) {
     // A majority may lack a write that was made a moment ago, at a lower level.
     const bool needs_all = level.which() == consistency_level::kind::all;
-    const net::nanoseconds patience = needs_all ? detail::backup_timeout : straggler_timeout;
+    const net::nanoseconds patience = needs_all ? timeout : straggler_timeout;
     result<shard_list> heard = co_await space.read_barrier(shards, consistency_level::all, patience, &seen);
     if (heard || !needs_all) {
-        heard =
-            co_await space.read_barrier(shards, consistency_level::majority, detail::backup_timeout, &seen);
+        heard = co_await space.read_barrier(shards, consistency_level::majority, timeout, &seen);
     }
     failed.add(name, heard);
     std::erase_if(shards,
                   [&](std::uint32_t shard) { return std::ranges::binary_search(heard.value, shard); });
-    co_await spread_writes(space, name, shards, level, seen, failed);
+    co_await spread_writes(space, name, shards, level, timeout, seen, failed);
 }
 
 /// Takes a step in all keyspaces at once, so that the time does not depend on the number of failures.
 [[nodiscard]] net::task<> step_in_all(node& member, shard_step step, const shard_selection& selected,
-                                      consistency_level level, causal_token& seen, shard_failures& failed) {
+                                      consistency_level level, net::nanoseconds timeout, causal_token& seen,
+                                      shard_failures& failed) {
     std::vector<net::task<>> steps;
     for (const auto& each : selected) {
         steps.push_back(step(*backup_catalog_of(member).keyspaces.at(each.first), each.first, each.second,
-                             level, seen, failed));
+                             level, timeout, seen, failed));
     }
     co_await net::when_all(std::move(steps));
 }
@@ -181,7 +187,8 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
     if (!gap.empty()) {
         failed.reasons.push_back(std::move(gap));
     }
-    co_await step_in_all(source, &gather_writes, selected, consistency_level::majority, run.seen, failed);
+    co_await step_in_all(source, &gather_writes, selected, consistency_level::majority,
+                         detail::backup_timeout, run.seen, failed);
     if (!run.options.allows_partial) {
         failed.expect_none(backup_needs);
     }
@@ -208,7 +215,7 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
                                               const shard_selection& selected, detail::backup_run& run) {
     const consistency_level most = consistency_level::majority;
     shard_failures failed;
-    co_await step_in_all(source, &spread_writes, selected, most, run.seen, failed);
+    co_await step_in_all(source, &spread_writes, selected, most, detail::backup_timeout, run.seen, failed);
     if (!run.options.allows_partial) {
         failed.expect_none(backup_needs);
     }
@@ -232,14 +239,26 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
     const crdt::replica_id self = source.self();
     for (std::size_t index = objects.table().find_present(0); index != no_index;) {
         crdt::byte_writer item;
+        std::optional<std::pair<std::uint64_t, std::string>> large;
         for (std::size_t visits = 0;
-             index != no_index && item.size() < detail::backup_item_bytes && visits < visits_max; ++visits) {
-            if (const stored_object& each = objects.at(index); !delegated.contains(each.type().id())) {
+             index != no_index && !large && item.size() < detail::backup_item_bytes && visits < visits_max;
+             ++visits) {
+            const stored_object& each = objects.at(index);
+            index = objects.table().find_present(index + 1);
+            if (delegated.contains(each.type().id())) {
+                continue;
+            }
+            if (detail::needs_parts(objects, each)) {
+                large.emplace(each.type().id(), each.key());
+            } else {
                 detail::save_object(objects, each, item);
             }
-            index = objects.table().find_present(index + 1);
         }
         co_await out.add(backup_item::objects, item.bytes());
+        if (large) {
+            net::task<> saving = run.parts.save({}, large->first, large->second, out, nullptr);
+            co_await std::move(saving);
+        }
         co_await net::next_turn();
         if (source.is_loading() || source.self() != self) {
             throw_error(errc::unavailable, "writing a backup: the node has begun to reload its data");
@@ -277,11 +296,13 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
     crdt::byte_writer item;
     item.write_string(name);
     item.write_varint(taken.last.value);
-    for (backup_item kind = backup_item::group; item.size() > 0; kind = backup_item::part) {
-        co_await out.add(kind, item.bytes());
-        item.clear();
+    co_await out.add(backup_item::group, item.bytes());
+    do {
+        // A new buffer, so that a large value does not keep its memory.
+        item = crdt::byte_writer();
         taken.parts->write_next(item);
-    }
+        co_await out.add_pieces(item.bytes());
+    } while (item.size() > 0);
 }
 
 /// The name does not depend on that of `path`, so crashes leave at most one such file. Clusters may share a directory.
@@ -293,7 +314,8 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
 }
 
 [[nodiscard]] net::task<> save_cluster(node& source, std::string path, backup_options options) {
-    detail::backup_run run{options};
+    detail::part_client parts(backup_catalog_of(source), ordinary_objects_of(source));
+    detail::backup_run run{options, parts};
     const acknowledgements members = co_await hear_members(source, straggler_timeout);
     const std::string gap = describe_gap(source, members, consistency_level::majority);
     const shard_selection selected = co_await survey_shards(source, gap, run);
@@ -346,23 +368,32 @@ using format_obstacles = std::map<std::string, std::string>;
 }
 
 /// Reads the whole file, which verifies it, and records the needs of the selected objects.
-[[nodiscard]] net::task<> plan_restore(node& target, detail::backup_reader& in,
+[[nodiscard]] net::task<> plan_restore(node& target, const net::file& file, std::uint64_t bytes,
                                        const restore_options& options, detail::restore_run& run) {
     detail::backup_catalog& catalog = backup_catalog_of(target);
+    const type_registry& types = detail::node_access::objects(target).types();
+    detail::backup_reader in(file, bytes);
+    const auto plan = [&](const detail::saved_object& saved) {
+        const auto space = catalog.spaces.find(in.section());
+        if (!saved.key.starts_with(options.prefix) ||
+            (space == catalog.spaces.end() && !in.section().empty())) {
+            return;
+        }
+        if (space != catalog.spaces.end()) {
+            space->second->plan(saved, run);
+        }
+        if (in.section() != detail::fields_section && !catalog.is_idempotent(types.find(saved.type))) {
+            run.needs_lock = true;
+        }
+    };
     for (backup_item kind = backup_item::head; kind != backup_item::end;) {
         kind = co_await in.next();
-        const auto space = catalog.spaces.find(in.section());
+        if (kind == backup_item::object_part) {
+            plan(detail::saved_part::read(crdt::byte_reader(in.payload())).object);
+        }
         for (crdt::byte_reader objects(in.payload());
              kind == backup_item::objects && objects.remaining() > 0;) {
-            const detail::saved_object each = detail::saved_object::read(objects);
-            if (!each.key.starts_with(options.prefix)) {
-                continue;
-            }
-            if (space != catalog.spaces.end()) {
-                space->second->plan(each, run);
-            } else if (in.section().empty() && !catalog.is_idempotent(each.type)) {
-                run.needs_lock = true;
-            }
+            plan(detail::saved_object::read(objects));
         }
     }
     // A partial backup may have increments that only a minority has. A majority would take them for missing.
@@ -384,7 +415,7 @@ using format_obstacles = std::map<std::string, std::string>;
     if (std::string gap = describe_gap(target, members, level); !gap.empty()) {
         failed.reasons.push_back(std::move(gap));
     }
-    co_await step_in_all(target, &gather_writes, selected, level, run.seen, failed);
+    co_await step_in_all(target, &gather_writes, selected, level, detail::backup_timeout, run.seen, failed);
     failed.expect_none(
         fmt::format("restoring a backup: nothing was written; expected {} of the members and of "
                     "each shard",
@@ -400,91 +431,290 @@ using format_obstacles = std::map<std::string, std::string>;
     const result<acknowledgements> synced =
         co_await target.until_acknowledged(target.mark(), own_disk, detail::backup_timeout);
     if (!synced) {
-        throw_error(errc::not_durable,
-                    "restoring a backup: expected this node's disk to take the keys that were "
-                    "written; repeat the restore at another node. " +
-                        synced.reason);
+        throw_error(errc::not_durable, "expected this node's disk to take the keys that were "
+                                       "written; repeat the restore at another node. " +
+                                           synced.reason);
     }
 }
 
-[[nodiscard]] net::task<> spread_restored_writes(node& target, const shard_selection& selected,
-                                                 detail::restore_run& run) {
-    const consistency_level most = consistency_level::majority;
-    shard_failures failed;
-    co_await step_in_all(target, &spread_writes, selected, most, run.seen, failed);
-    const result<acknowledgements> spread = co_await target.write_barrier(most, detail::backup_timeout);
-    if (!spread) {
-        failed.reasons.push_back(describe_answers(spread.value));
-    }
-    failed.expect_none("restoring a backup: expected a majority to confirm the keys that were written");
-    if (!target.admin().options().directory.empty()) {
-        co_await sync_restored_writes(target);
-    }
+[[nodiscard]] net::task<> check_room_for_restore(const detail::backup_catalog* catalog) {
+    catalog->check_room();
+    co_return;
 }
 
-[[nodiscard]] net::task<> restore_saved_objects(node& target, const detail::backup_reader& in,
-                                                const restore_options& options,
-                                                const format_obstacles& obstacles, detail::restore_run& run) {
-    restore_result& counts = run.counts;
-    detail::backup_catalog& catalog = backup_catalog_of(target);
-    const auto space = catalog.spaces.find(in.section());
-    crdt::byte_writer selected;
-    for (crdt::byte_reader objects(in.payload()); objects.remaining() > 0;) {
-        const detail::saved_object each = detail::saved_object::read(objects);
-        if (!each.key.starts_with(options.prefix)) {
-            continue;
-        }
-        if (!in.section().empty() && space == catalog.spaces.end()) {
-            ++counts.skipped["keyspace " + in.section() + ": it is not open"];
-        } else if (!obstacles.empty() && obstacles.contains(format_of(in, each))) {
-            ++counts.skipped[obstacles.at(format_of(in, each))];
-        } else if (detail::node_access::objects(target).types().find(each.type) == nullptr) {
-            ++counts.skipped["type " + in.type_name(each.type) + ": this version of it is not registered"];
+/// Writes the items of a verified backup. The arguments of the constructor must outlive the object.
+class item_restorer {
+public:
+    item_restorer(node& target, const net::file& file, std::uint64_t bytes, const restore_options& options,
+                  const shard_selection& selected, detail::restore_run& run) noexcept
+        : target_(target), catalog_(backup_catalog_of(target)), options_(options), selected_(selected),
+          run_(run), in_(file, bytes), ahead_(file, bytes) {}
+
+    [[nodiscard]] net::task<> restore_all();
+
+private:
+    // These three begin with the present item, and return the kind of the next one that they have not used.
+    [[nodiscard]] net::task<backup_item> restore_objects();
+    [[nodiscard]] net::task<backup_item> restore_large_object();
+    [[nodiscard]] net::task<backup_item> restore_group();
+
+    [[nodiscard]] net::task<> write_ordinary(std::span<const std::byte> objects);
+    /// Returns the last part of the object that begins with the present item; nothing if its parts are void.
+    [[nodiscard]] net::task<std::optional<detail::saved_part>> find_last_part();
+    /// Returns nothing if the object is not to be written, and counts it then.
+    [[nodiscard]] std::optional<detail::partial_restore> begin_large_object(const detail::saved_object& last,
+                                                                            std::uint64_t random);
+    /// Returns false if an object is not selected, or is skipped.
+    [[nodiscard]] bool admit(const detail::saved_object& saved);
+    [[nodiscard]] net::task<> pace();
+    [[nodiscard]] net::task<shard_failures> spread(consistency_level level, net::nanoseconds timeout);
+    [[nodiscard]] net::task<> spread_to_majority();
+
+    node& target_;
+    detail::backup_catalog& catalog_;
+    const restore_options& options_;
+    const shard_selection& selected_;
+    detail::restore_run& run_;
+    detail::backup_reader in_;
+    /// Reads ahead, to the last part of a large object.
+    detail::backup_reader ahead_;
+    format_obstacles obstacles_;
+    /// The size of the items that were written since pace() has last waited for the other nodes.
+    std::size_t unacknowledged_bytes_ = 0;
+    /// Before this time, pace() waits only for a majority.
+    net::monotonic_time has_stragglers_until_{};
+};
+
+net::task<> item_restorer::restore_all() {
+    backup_item kind = co_await in_.next();
+    obstacles_ = find_format_obstacles(target_, in_);
+    while (kind != backup_item::end) {
+        if (kind == backup_item::objects) {
+            kind = co_await restore_objects();
+        } else if (kind == backup_item::object_part) {
+            kind = co_await restore_large_object();
+        } else if (kind == backup_item::group) {
+            kind = co_await restore_group();
         } else {
-            each.write(selected);
+            kind = co_await in_.next();
         }
     }
-    if (space != catalog.spaces.end()) {
-        co_await space->second->restore(selected.bytes(), run);
-    } else {
-        expect_loaded_node(target);
-        catalog.restore({detail::node_access::objects(target), detail::client_access::changes(target)},
-                        selected.bytes(), run.rules, counts);
-    }
-    co_await net::next_turn();
-    co_await target.throttle();
-    if (target.admin().is_disk_behind()) {
-        co_await sync_restored_writes(target);
+    co_await spread_to_majority();
+    if (!target_.admin().options().directory.empty()) {
+        co_await sync_restored_writes(target_);
     }
 }
 
-/// Reads the parts of the present group, and restores it. Returns the kind of the item that follows them.
-[[nodiscard]] net::task<backup_item> restore_saved_group(node& target, detail::backup_reader& in,
-                                                         const restore_options& options,
-                                                         restore_result& counts) {
-    const std::string name = in.section();
-    const raft::log_index last(in.summary().groups.at(name));
-    const auto& restorers = backup_catalog_of(target).group_restorers;
-    const auto found = restorers.find(name);
-    std::unique_ptr<raft::state_machine> saved;
-    std::function<void(std::span<const std::byte>)> load;
-    if (found != restorers.end()) {
-        saved = found->second.make_machine();
-        load = raft::snapshot_loader(*saved);
+bool item_restorer::admit(const detail::saved_object& saved) {
+    if (!saved.key.starts_with(options_.prefix)) {
+        return false;
     }
-    backup_item kind = co_await in.next();
-    while (kind == backup_item::part) {
-        if (load) {
-            load(in.payload());
-        }
-        kind = co_await in.next();
-    }
-    if (saved != nullptr) {
-        co_await found->second.propose(*saved, last, options, counts);
+    std::string obstacle;
+    if (!in_.section().empty() && !catalog_.spaces.contains(in_.section())) {
+        obstacle = "keyspace " + in_.section() + ": it is not open";
+    } else if (!obstacles_.empty() && obstacles_.contains(format_of(in_, saved))) {
+        obstacle = obstacles_.at(format_of(in_, saved));
+    } else if (detail::node_access::objects(target_).types().find(saved.type) == nullptr) {
+        obstacle = "type " + in_.type_name(saved.type) + ": this version of it is not registered";
     } else {
-        ++counts.skipped["group " + name + ": it is not open, or needs enable_restore()"];
+        return true;
     }
+    ++run_.counts.skipped[obstacle];
+    return false;
+}
+
+net::task<backup_item> item_restorer::restore_objects() {
+    crdt::byte_writer admitted;
+    for (crdt::byte_reader objects(in_.payload()); objects.remaining() > 0;) {
+        if (const detail::saved_object each = detail::saved_object::read(objects); admit(each)) {
+            each.write(admitted);
+        }
+    }
+    if (admitted.size() > 0) {
+        if (in_.section().empty()) {
+            const std::function<net::task<>()> attempt = [&] {
+                return write_ordinary(admitted.bytes());
+            };
+            co_await detail::retry_while_full(attempt);
+        } else {
+            detail::backup_section& space = *catalog_.spaces.at(in_.section());
+            co_await space.restore(admitted.bytes(), run_);
+        }
+        co_await pace();
+    }
+    co_return co_await in_.next();
+}
+
+net::task<> item_restorer::write_ordinary(std::span<const std::byte> objects) {
+    expect_loaded_node(target_);
+    detail::add_counts(run_.counts, catalog_.restore(ordinary_objects_of(target_), objects, run_.rules));
+    co_return;
+}
+
+net::task<std::optional<detail::saved_part>> item_restorer::find_last_part() {
+    for (;;) {
+        if (ahead_.items() >= in_.items()) {
+            const detail::saved_part part = detail::saved_part::read(crdt::byte_reader(ahead_.payload()));
+            if (part.is_first && ahead_.items() > in_.items()) {
+                co_return std::nullopt;
+            }
+            if (part.is_last) {
+                co_return part.object.state.empty() ? std::nullopt : std::optional(part);
+            }
+        }
+        [[maybe_unused]] const backup_item kind = co_await ahead_.next();
+    }
+}
+
+std::optional<detail::partial_restore> item_restorer::begin_large_object(const detail::saved_object& last,
+                                                                         std::uint64_t random) {
+    if (!admit(last)) {
+        return std::nullopt;
+    }
+    result<detail::object_home> home;
+    if (!in_.section().empty()) {
+        home = catalog_.spaces.at(in_.section())->home_of(last);
+    }
+    if (!home) {
+        ++run_.counts.skipped[home.reason];
+        return std::nullopt;
+    }
+    const object_store& objects = detail::node_access::objects(target_);
+    const std::unique_ptr<unpacked_object> copy = last.decode(*objects.types().find(last.type));
+    if (detail::count_if_void(*copy, objects.wall_time(), run_.counts)) {
+        return std::nullopt;
+    }
+    return detail::partial_restore{
+        .home = home.value, .marker = restore_step::marker_for(random), .removals = copy->part_of({})};
+}
+
+net::task<backup_item> item_restorer::restore_large_object() {
+    net::loop& here = co_await net::this_loop();
+    const std::optional<detail::saved_part> last = co_await find_last_part();
+    std::optional<detail::partial_restore> object;
+    if (last) {
+        object = begin_large_object(last->object, here.random());
+    }
+    if (object && object->home.space != nullptr) {
+        // As for small objects, a key that a client has written since the restore began counts as present.
+        const shard_list only(1, object->home.shard);
+        detail::shard_access& space = *object->home.space;
+        const consistency_level most = consistency_level::majority;
+        const result<shard_list> heard =
+            co_await space.read_barrier(only, most, detail::backup_timeout, &run_.seen);
+        heard.throw_if_failed();
+    }
+    for (detail::saved_part part = detail::saved_part::read(crdt::byte_reader(in_.payload()));;) {
+        if (object) {
+            expect_loaded_node(target_);
+            const bool wants_more = co_await run_.parts.restore(*object, part, run_);
+            if (!wants_more) {
+                object.reset();
+                run_.unfinished_key.reset();
+            } else if (object->has_begun) {
+                run_.unfinished_key = part.object.key;
+            }
+            co_await pace();
+        }
+        const backup_item kind = co_await in_.next();
+        if (kind == backup_item::object_part) {
+            part = detail::saved_part::read(crdt::byte_reader(in_.payload()));
+        }
+        if (kind != backup_item::object_part || part.is_first) {
+            co_return kind;
+        }
+    }
+}
+
+net::task<backup_item> item_restorer::restore_group() {
+    const std::string name = in_.section();
+    const raft::log_index last(in_.summary().groups.at(name));
+    const auto found = catalog_.group_restorers.find(name);
+    backup_item kind = co_await in_.next();
+    if (found == catalog_.group_restorers.end()) {
+        ++run_.counts.skipped["group " + name + ": it is not open, or needs enable_restore()"];
+        co_return kind;
+    }
+    const group_restorer& restorer = found->second;
+    // The first part of a snapshot has the output of state_machine::snapshot().
+    std::vector<std::byte> first = co_await in_.join_pieces();
+    kind = co_await in_.next();
+    do {
+        const std::unique_ptr<raft::state_machine> saved = restorer.make_machine();
+        const std::function<void(std::span<const std::byte>)> load = raft::snapshot_loader(*saved);
+        load(first);
+        if (!restorer.has_independent_parts) {
+            first = std::vector<std::byte>();
+        }
+        for (bool wants_part = true; wants_part && kind == backup_item::piece;
+             wants_part = !restorer.has_independent_parts) {
+            const std::vector<std::byte> part = co_await in_.join_pieces();
+            load(part);
+            kind = co_await in_.next();
+        }
+        co_await restorer.propose(*saved, last, options_, run_.counts);
+    } while (kind == backup_item::piece);
     co_return kind;
+}
+
+/// Waits for the disk and the other nodes. A restore is faster than they are, and its batches would fill the log. A node
+/// whose batches were dropped from there needs a state transfer, which takes memory beside its objects.
+net::task<> item_restorer::pace() {
+    constexpr std::size_t window_bytes_max = 4UL * 1024 * 1024;
+    const std::size_t limit = target_.admin().options().memory_max;
+    co_await net::next_turn();
+    co_await target_.throttle();
+    if (target_.admin().is_disk_behind()) {
+        co_await sync_restored_writes(target_);
+    }
+    unacknowledged_bytes_ += in_.payload().size();
+    if (unacknowledged_bytes_ < (limit != 0 ? std::min(limit / 64, window_bytes_max) : window_bytes_max)) {
+        co_return;
+    }
+    unacknowledged_bytes_ = 0;
+    net::loop& here = co_await net::this_loop();
+    if (here.now() >= has_stragglers_until_) {
+        const consistency_level everyone = consistency_level::all;
+        const shard_failures failed = co_await spread(everyone, straggler_timeout);
+        if (failed.reasons.empty()) {
+            co_return;
+        }
+        has_stragglers_until_ = net::later(here.now(), 10 * straggler_timeout);
+    }
+    co_await spread_to_majority();
+}
+
+net::task<shard_failures> item_restorer::spread(consistency_level level, net::nanoseconds timeout) {
+    shard_failures failed;
+    co_await step_in_all(target_, &spread_writes, selected_, level, timeout, run_.seen, failed);
+    const result<acknowledgements> confirmed = co_await target_.write_barrier(level, timeout);
+    if (!confirmed) {
+        failed.reasons.push_back(describe_answers(confirmed.value));
+    }
+    co_return failed;
+}
+
+net::task<> item_restorer::spread_to_majority() {
+    const consistency_level most = consistency_level::majority;
+    const shard_failures failed = co_await spread(most, detail::backup_timeout);
+    failed.expect_none("expected a majority to confirm the keys that were written");
+}
+
+/// Returns a failure whose text begins with the progress of the restore.
+[[nodiscard]] std::system_error with_progress(const std::system_error& failure,
+                                              const detail::restore_run& run) {
+    std::string_view text = failure.what();
+    // The constructor appends this again.
+    if (const std::string cause = ": " + failure.code().message(); text.ends_with(cause)) {
+        text.remove_suffix(cause.size());
+    }
+    const std::string unfinished =
+        run.unfinished_key ? fmt::format(", and the key {} is incomplete until the restore is repeated",
+                                         quote_key(*run.unfinished_key))
+                           : "";
+    return {failure.code(),
+            fmt::format("restoring a backup: at least {} keys were restored before this failure{}: {}",
+                        run.counts.restored, unfinished, text)};
 }
 
 } // namespace
@@ -524,9 +754,9 @@ net::task<restore_result> restore_backup(node& target, std::string path, restore
     const net::semaphore::permit turn = co_await backup_catalog_of(target).turn.acquire();
     const net::file file = co_await net::file::open(path);
     const std::uint64_t bytes = co_await file.size();
-    detail::restore_run run{{options.overwrite}};
-    detail::backup_reader whole(file, bytes);
-    co_await plan_restore(target, whole, options, run);
+    detail::part_client parts(backup_catalog_of(target), ordinary_objects_of(target));
+    detail::restore_run run{{options.overwrite}, parts};
+    co_await plan_restore(target, file, bytes, options, run);
     shard_selection selected;
     for (const auto& each : run.shards) {
         selected[each.first].assign(each.second.begin(), each.second.end());
@@ -534,20 +764,13 @@ net::task<restore_result> restore_backup(node& target, std::string path, restore
     const scope_exit at_end([&target] { backup_catalog_of(target).lock.release(); });
     co_await prepare_restore(target, selected, run);
 
-    detail::backup_reader in(file, bytes);
-    backup_item kind = co_await in.next();
-    const format_obstacles obstacles = find_format_obstacles(target, in);
-    while (kind != backup_item::end) {
-        if (kind == backup_item::group) {
-            kind = co_await restore_saved_group(target, in, options, run.counts);
-            continue;
-        }
-        if (kind == backup_item::objects) {
-            co_await restore_saved_objects(target, in, options, obstacles, run);
-        }
-        kind = co_await in.next();
+    item_restorer items(target, file, bytes, options, selected, run);
+    try {
+        co_await items.restore_all();
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        throw with_progress(e, run);
     }
-    co_await spread_restored_writes(target, selected, run);
     co_return std::move(run.counts);
 }
 
@@ -557,6 +780,13 @@ void enable_restore(node& member, const std::string& group, group_restorer resto
 
 void unstable::enable_restore(node& member, const object_type& type, object_restorer restorer) {
     backup_catalog_of(member).object_restorers[type.id()] = std::move(restorer);
+}
+
+net::task<> unstable::until_room_for_restore(node& member) {
+    const std::function<net::task<>()> attempt = [&member] {
+        return check_room_for_restore(&backup_catalog_of(member));
+    };
+    co_await detail::retry_while_full(attempt);
 }
 
 } // namespace phoenix::replication

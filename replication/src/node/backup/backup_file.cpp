@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -14,7 +15,7 @@ namespace {
 
 /// The generation of all blocks, which tells a backup from other block files: "BKUP".
 constexpr std::uint64_t backup_file_id = 0x5055'4B42;
-constexpr std::uint64_t backup_format = 3;
+constexpr std::uint64_t backup_format = 4;
 
 } // namespace
 
@@ -33,8 +34,34 @@ saved_object saved_object::read(crdt::byte_reader& in) {
     return found;
 }
 
+std::unique_ptr<unpacked_object> saved_object::decode(const object_type& known) const {
+    std::unique_ptr<unpacked_object> copy = known.create(key);
+    if (type == known.id()) {
+        copy->join(state, nullptr);
+    } else {
+        const std::vector<std::byte> converted = known.conversion()->from_previous(state);
+        copy->join(converted, nullptr);
+    }
+    return copy;
+}
+
+void saved_part::write(crdt::byte_writer& out) const {
+    crdt::write_value(out, is_first);
+    crdt::write_value(out, is_last);
+    object.write(out);
+}
+
+saved_part saved_part::read(crdt::byte_reader in) {
+    // The elements of a braced list are evaluated in order.
+    return {crdt::read_value<bool>(in), crdt::read_value<bool>(in), saved_object::read(in)};
+}
+
+bool is_visible(const object_store& objects, const stored_object& object) {
+    return !object.is_removed() && !object.is_expired(objects.wall_time());
+}
+
 void save_object(const object_store& objects, const stored_object& object, crdt::byte_writer& out) {
-    if (!object.is_removed() && !object.is_expired(objects.wall_time())) {
+    if (is_visible(objects, object)) {
         crdt::byte_writer state;
         object_store::write_state(object, object.type().id(), state);
         saved_object{object.type().id(), object.key(), state.bytes()}.write(out);
@@ -79,6 +106,17 @@ net::task<> backup_writer::add_text(backup_item kind, std::string text) {
     co_await add(kind, payload.bytes());
 }
 
+net::task<> backup_writer::add_pieces(std::span<const std::byte> part) {
+    while (!part.empty()) {
+        const std::size_t bytes = std::min(part.size(), 2 * backup_item_bytes);
+        crdt::byte_writer piece;
+        piece.write_varint(part.size() - bytes);
+        piece.write_raw(part.first(bytes));
+        co_await add(backup_item::piece, piece.bytes());
+        part = part.subspan(bytes);
+    }
+}
+
 net::task<> backup_writer::finish() {
     crdt::byte_writer count;
     count.write_varint(items_);
@@ -117,10 +155,33 @@ net::task<backup_item> backup_reader::next() {
     co_return kind;
 }
 
+net::task<std::vector<std::byte>> backup_reader::join_pieces() {
+    std::vector<std::byte> part;
+    for (;;) {
+        crdt::byte_reader in(payload_);
+        const std::uint64_t further = in.read_varint();
+        const std::span<const std::byte> piece = in.read_raw(in.remaining());
+        part.reserve(part.size() + piece.size() + further);
+        part.insert(part.end(), piece.begin(), piece.end());
+        if (further == 0) {
+            co_return part;
+        }
+        [[maybe_unused]] const backup_item kind = co_await next();
+    }
+}
+
+void backup_reader::count_object() {
+    ++(section_.empty()             ? summary_.objects
+       : section_ == fields_section ? summary_.fields
+                                    : summary_.keyspaces[section_]);
+}
+
 void backup_reader::take(backup_item kind) {
     crdt::byte_reader in(payload_);
-    if ((kind == backup_item::head) != (items_ == 0) || (kind == backup_item::part && !is_in_group_) ||
-        (kind == backup_item::objects && is_in_group_)) {
+    const std::optional<backup_item> expected = std::exchange(continuation_, std::nullopt);
+    if ((kind == backup_item::head) != (items_ == 0) || kind != expected.value_or(kind) ||
+        (kind == backup_item::piece && !is_in_group_) ||
+        ((kind == backup_item::objects || kind == backup_item::object_part) && is_in_group_)) {
         in.fail("another kind of item");
     }
     switch (kind) {
@@ -150,17 +211,28 @@ void backup_reader::take(backup_item kind) {
     case backup_item::objects:
         while (in.remaining() > 0) {
             static_cast<void>(saved_object::read(in));
-            ++(section_.empty()             ? summary_.objects
-               : section_ == fields_section ? summary_.fields
-                                            : summary_.keyspaces[section_]);
+            count_object();
+        }
+        return;
+    case backup_item::object_part:
+        if (const saved_part part = saved_part::read(in); !part.is_first && !expected) {
+            in.fail("the first part of an object");
+        } else if (!part.is_last) {
+            continuation_ = kind;
+        } else if (!part.object.state.empty()) {
+            count_object();
         }
         return;
     case backup_item::group:
         section_ = in.read_string();
         is_in_group_ = true;
         summary_.groups[section_] = in.read_varint();
+        continuation_ = backup_item::piece;
         return;
-    case backup_item::part:
+    case backup_item::piece:
+        if (in.read_varint() > 0) {
+            continuation_ = kind;
+        }
         return;
     case backup_item::omission:
         summary_.omitted.emplace_back(in.read_string());

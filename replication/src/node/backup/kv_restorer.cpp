@@ -70,10 +70,12 @@ namespace {
     if (!options.prefix.empty() && !has_next()) {
         co_return; // the other keys need no majority of the group
     }
-    const std::vector<std::byte> raise =
-        raft::encode_kv_command({{raft::kv_action::raise, saved.revision_at(last).value}});
-    const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
-    raised.throw_if_failed();
+    // This function runs for each part of the snapshot, and one such command is enough.
+    if (const raft::log_index floor = saved.revision_at(last); machine.revision() < floor) {
+        const std::vector<std::byte> raise = raft::encode_kv_command({{raft::kv_action::raise, floor.value}});
+        const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
+        raised.throw_if_failed();
+    }
     while (has_next()) {
         std::vector<net::task<>> writes;
         for (std::size_t visits = 0; visits < concurrent_keys && has_next(); ++visits, ++next) {
@@ -97,7 +99,8 @@ group_restorer kv_restorer(const raft::kv& target, const std::shared_ptr<const r
                               const restore_options& options, restore_result& counts) {
                 return restore_kv(target, *machine, static_cast<const raft::kv_machine&>(saved), last,
                                   options, counts);
-            }};
+            },
+            true};
 }
 
 } // namespace phoenix::replication::detail

@@ -21,7 +21,8 @@ keyspace& node::open_keyspace(const keyspace_options& layout) {
         services_->keyspaces = added.get();
     }
     keyspace& opened = services_->keyspaces->add_keyspace(layout);
-    services_->backups.keyspaces[layout.name] = std::make_unique<detail::keyspace_shards>(opened);
+    services_->backups.keyspaces[layout.name] =
+        std::make_unique<detail::keyspace_shards>(opened, services_->backups);
     // Clients and backups reach the cells of fields only through the fields.
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
         services_->backups.spaces[layout.name] =

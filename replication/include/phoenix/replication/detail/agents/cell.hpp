@@ -16,6 +16,7 @@
 #include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/detail/agents/policy_rules.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -449,3 +450,10 @@ private:
 };
 
 } // namespace phoenix::replication::agents::detail
+
+/// cell_type::write_part() writes the parts.
+template <class State>
+struct phoenix::replication::restore_traits<phoenix::replication::agents::detail::cell<State>> {
+    static constexpr bool has_parts =
+        agents::detail::expirable_field<State> && replication::detail::declares_parts<State>;
+};

@@ -145,9 +145,9 @@ public:
     std::size_t restore(std::unique_ptr<unpacked_object> copy);
 
     /// Writes the content and the deadline of `saved`, an unpacked object outside the store, as a new local change. They
-    /// replace those of the object with its key. A type that cannot be removed is joined instead. Throws like edit().
-    /// Returns false if the type is not `restorable`.
-    [[nodiscard]] bool write_again(const stored_object& saved);
+    /// replace those of the object with its key, as far as `step` says so. A type that cannot be removed is joined
+    /// instead. Throws like edit(). Returns false if the type is not `restorable`.
+    [[nodiscard]] bool write_again(const stored_object& saved, const restore_step& step);
 
     /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
     /// had anything new. Ignores a slice that `known`, an unpacked object, contains. Throws crdt::decode_error.

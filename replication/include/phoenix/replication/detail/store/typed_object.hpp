@@ -91,6 +91,7 @@ struct restore_traits<crdt::enable_wins_flag> {
 template <class Entry>
 struct restore_traits<crdt::append_log<Entry>> {
     static constexpr bool is_idempotent = false;
+    static constexpr bool has_parts = true;
 
     static void write(auto editor, const auto& saved) { editor.append_all(saved); }
 };
@@ -136,23 +137,37 @@ struct restored_part : std::type_identity<T> {};
 template <class T>
 struct restored_part<crdt::expiring<T>> : std::type_identity<T> {};
 
-/// Replaces the content of `state` by that of `saved`, and joins the change into `delta`.
+template <class T>
+concept declares_parts = requires { requires restore_traits<T>::has_parts; };
+
+/// True if a large state of this stored_type is saved and restored in the slices of crdt::slice_purpose::backup. That
+/// needs a deadline (restore_step). A type that is not `restorable` has an object_restorer, which sets one.
+template <class T, class Part = typename restored_part<T>::type>
+concept restored_in_parts = declares_parts<Part> && (expirable<T> || !restorable<Part>);
+
+/// Adds the content of `saved` to `state`, and joins the change into `delta`.
 template <restorable T, class Clock>
-void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
+void add_saved(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
     if constexpr (!crdt::removable<T>) {
         state.join(saved);
         delta.join(saved);
+    } else if constexpr (has_editor<T>) {
+        edit_with_clock(clock, state, here, delta,
+                        [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
     } else {
+        delta.join(restore_traits<T>::write(state, here, saved));
+    }
+}
+
+/// Like add_saved(), but first removes the content of `state`, if its type allows that.
+template <restorable T, class Clock>
+void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
+    if constexpr (crdt::removable<T>) {
         if (!state.is_removed()) {
             delta.join(state.remove_all(here));
         }
-        if constexpr (has_editor<T>) {
-            edit_with_clock(clock, state, here, delta,
-                            [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
-        } else {
-            delta.join(restore_traits<T>::write(state, here, saved));
-        }
     }
+    detail::add_saved(clock, state, here, delta, saved);
 }
 
 } // namespace detail
@@ -319,7 +334,8 @@ public:
 
     [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const override {
         if constexpr (crdt::sliceable<T>) {
-            return state_.is_large(purpose);
+            return (purpose != crdt::slice_purpose::backup || detail::restored_in_parts<T>) &&
+                   state_.is_large(purpose);
         }
         return false;
     }
@@ -451,7 +467,8 @@ public:
     }
 
     [[gnu::cold]] bool write_again(const stored_object& saved, const fixed_time& now,
-                                   const crdt::replica_id& here, object_delta* effect) override {
+                                   const crdt::replica_id& here, object_delta* effect,
+                                   [[maybe_unused]] const restore_step& step) override {
         using part = typename detail::restored_part<T>::type;
         if constexpr (restorable<part>) {
             const T& whole = from(saved).state_;
@@ -461,12 +478,15 @@ public:
                         detail::write_again(now, state, here, delta, whole);
                     } else {
                         // After a removal, update() writes the deadline `never`, which outlasts concurrent ones.
-                        delta.join(state.remove_all(here));
+                        if (step.replaces) {
+                            delta.join(state.remove_all(here));
+                        }
                         state.update(here, now.wall_us, delta, [&](part& value, part& value_delta) {
-                            detail::write_again(now, value, here, value_delta, whole.value());
+                            detail::add_saved(now, value, here, value_delta, whole.value());
                         });
-                        if (whole.deadline() != T::never && state.exists(now.wall_us)) {
-                            delta.join(state.expire_at(here, whole.deadline()));
+                        const std::uint64_t wanted = step.marker != 0 ? step.marker : whole.deadline();
+                        if (wanted != state.deadline() && state.exists(now.wall_us)) {
+                            delta.join(state.expire_at(here, wanted));
                         }
                     }
                 },
