@@ -22,7 +22,7 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
-    raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
+    raft::service_settings settings{service_options_of(with_memory_shares(options)), options.bootstrap_expect,
                                     options.bootstrap_delay};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
     if (settings.directory.empty() && !options.directory.empty()) {
@@ -54,7 +54,7 @@ void service_host::attach(node_impl& core) {
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
     add(groups_);
-    backups.types = &core.data().objects().types();
+    backups.census = &core.data().census();
     add(backups.lock);
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {
