@@ -103,6 +103,11 @@ struct message {
     }
 };
 
+/// A message that is much larger than its encoding.
+struct bulky_message : message {
+    [[nodiscard]] std::size_t SpaceUsedLong() const { return 5000; } // NOLINT(readability-identifier-naming)
+};
+
 struct post_1 {
     pn_counter likes;
 
@@ -558,6 +563,11 @@ BOOST_AUTO_TEST_CASE(a_message_is_encoded_once_and_verified_when_it_is_read) {
     BOOST_TEST((copy == sent && bytes_hash(copy) == bytes_hash(sent) && copy != encoded(*copy)));
     BOOST_TEST(received<encoded<message>>(encoded<message>())->text.empty());
     BOOST_TEST(says(refusal_of<encoded<message>>({1, 1, 'x'}), "a valid message"));
+}
+
+BOOST_AUTO_TEST_CASE(the_memory_of_a_message_includes_its_parsed_form) {
+    BOOST_TEST(heap_meter()(encoded(bulky_message{{"tea"}})) > 5000U);
+    BOOST_TEST(heap_meter()(encoded(message{std::string(1000, 'x')})) > 2000U);
 }
 
 BOOST_AUTO_TEST_CASE(times_and_unordered_containers_are_serializable) {

@@ -25,6 +25,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 namespace phoenix::crdt {
@@ -35,6 +36,8 @@ namespace phoenix::crdt {
 ///   bytes are not empty, are aligned to 32 bytes, and outlive the result.
 /// - `empty()` returns a lasting reference to the message without fields, for which zero bytes stand.
 /// - `serialize(const Message&)` returns a contiguous range of bytes or characters. It is optional.
+/// - `parsed_bytes(const Message&)` estimates the memory of a parsed message, for node_options::memory_max. Without it,
+///   a message behind a smart pointer counts as its class and a second copy of its bytes, which may be far too little.
 template <class Message>
 struct message_format;
 
@@ -65,6 +68,13 @@ struct message_format<Message> {
                         "expected a complete message, found that SerializeToString() fails");
         }
         return text;
+    }
+
+    /// The lite runtime of Protocol Buffers cannot measure a message.
+    [[nodiscard]] static std::size_t parsed_bytes(const Message& message)
+        requires requires { message.SpaceUsedLong(); }
+    {
+        return message.SpaceUsedLong();
     }
 };
 
@@ -97,8 +107,17 @@ public:
     }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter /*meter*/) const {
-        return content_ != nullptr ? heap_meter::block(sizeof(content)) + heap_meter::block(bytes().size())
-                                   : 0;
+        if (content_ == nullptr) {
+            return 0;
+        }
+        std::size_t parsed = 0;
+        if constexpr (requires { format::parsed_bytes(**this); }) {
+            parsed = format::parsed_bytes(**this);
+        } else if constexpr (!std::is_pointer_v<decltype(content::message)>) {
+            parsed = sizeof(Message) + bytes().size();
+        }
+        return heap_meter::block(sizeof(content)) + heap_meter::block(bytes().size()) +
+               heap_meter::block(parsed);
     }
 
     friend bool operator==(const encoded& a, const encoded& b) noexcept {
@@ -135,7 +154,7 @@ private:
         auto copy = std::make_shared<content>();
         copy->memory.resize((bytes.size() + sizeof(block) - 1) / sizeof(block));
         copy->bytes = std::as_writable_bytes(std::span(copy->memory)).first(bytes.size());
-        std::ranges::copy(bytes, copy->bytes.begin());
+        std::copy(bytes.begin(), bytes.end(), copy->bytes.begin());
         copy->message = format::parse(copy->bytes);
         if (!copy->message) {
             byte_reader::fail_at(at, "a valid message, found bytes that its parser refuses");

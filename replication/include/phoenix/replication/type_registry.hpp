@@ -346,35 +346,37 @@ private:
         using state = stored_type<T>;
         using content = typename described<T>::type;
         using part = typename detail::restored_part<state>::type;
-        const object_type::traits traits{object_type::tag_of<state>(), sizeof(typed_object<state>),
-                                         plain_codec_of<state>(), crdt::has_extensible_fields<content>,
-                                         crdt::foldable<state>, crdt::keeps_rights<state>, expirable<state>,
-                                         crdt::keeps_tombstones<state>, crdt::removable<state>,
-                                         requires {typename state::is_internal_to_phoenix;
+        constexpr bool is_internal = requires { typename state::is_internal_to_phoenix; };
+        const object_type::traits traits{object_type::tag_of<state>(),
+                                         sizeof(typed_object<state>),
+                                         plain_codec_of<state>(),
+                                         crdt::has_extensible_fields<content>,
+                                         crdt::foldable<state>,
+                                         crdt::keeps_rights<state>,
+                                         expirable<state>,
+                                         crdt::keeps_tombstones<state>,
+                                         crdt::removable<state>,
+                                         is_internal,
+                                         restorable<part>,
+                                         detail::is_restore_idempotent<part>()};
+        insert(std::unique_ptr<const object_type>(new type_of<state>(
+            std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
     }
-    , restorable<part>, detail::is_restore_idempotent<part>()
-};
 
-insert(std::unique_ptr<const object_type>(new type_of<state>(std::move(name), version, kept, traits,
-                                                             detail::shape_of<content>(),
-                                                             std::move(conversion))));
-} // namespace phoenix::replication
+    void insert(std::unique_ptr<const object_type> added);
+    [[noreturn]] static void throw_unregistered();
 
-void insert(std::unique_ptr<const object_type> added);
-[[noreturn]] static void throw_unregistered();
-
-[[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
-    for (const auto& each : types_) {
-        if (each->traits_.tag == tag) {
-            return each.get();
+    [[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
+        for (const auto& each : types_) {
+            if (each->traits_.tag == tag) {
+                return each.get();
+            }
         }
+        return nullptr;
     }
-    return nullptr;
-}
 
-std::vector<std::shared_ptr<const object_type>> types_;
-}
-;
+    std::vector<std::shared_ptr<const object_type>> types_;
+};
 
 template <class T>
 void type_registry::add(durability kept) {
