@@ -41,23 +41,24 @@ def check_expiry(peers, prefix, rounds):
 
 def check_eviction(peers, rounds):
     count = 2000 * rounds
-    evicted_before = sum(int(info(peer, "evicted_keys")) for peer in peers)
-    with peers[0].client() as client:
+    with peers[0].client() as client, peers[1].client() as second, peers[2].client() as third:
         write(client, [("SET", "session", "kept"), ("SET", "cache:read", "kept")])
         for first in range(0, count, 20):
             write(client, [("SET", f"cache:{number}", "x" * 20_000, "EX", 3600) for number in range(first, first + 20)])
-            expect(client("GET", "cache:read") == "kept", "expected that a key which is read all the time stays")
+            for reader in client, second, third: # any peer may evict, and knows only its own reads
+                expect(reader("GET", "cache:read") == "kept", "expected that a key which is read all the time stays")
         expect(client("INCR", "hits") == 1, "expected that a full cache leaves room for a counter")
         expect(until_served(peers[0], "SET", "raft:lock", "me", "NX", "PX", 5000) == "OK", "expected room for a lock")
     expect(ask(peers[2], "GET", "session") == "kept", "expected that other keys are never evicted")
     within(10, lambda: len({len(ask(peer, "KEYS", "cache:*")) for peer in peers}) == 1, "all peers to have the same keys")
     left = len(ask(peers[0], "KEYS", "cache:*")) - 1
-    evicted = sum(int(info(peer, "evicted_keys")) for peer in peers) - evicted_before
+    evictions = [int(info(peer, "evicted_keys")) for peer in peers]
+    evicted = sum(evictions)
     expect(left * 20_000 > LIMIT / 4, f"expected the cache to keep much of the limit, found {left} keys")
     expect(count - left <= evicted < 2 * (count - left), f"expected about {count - left} evictions, found {evicted}")
     within(10, lambda: ask(peers[0], "DBSIZE") - ask(peers[0], "EXISTS", "raft:lock") == left + 3, "DBSIZE to omit evicted keys")
     expect(info(peers[0], "maxmemory_policy") == "allkeys-lru", "expected a policy that evicts")
-    say(f"{left} of {count} cached keys are left after {evicted} evictions")
+    say(f"{left} of {count} cached keys are left after {evictions} evictions")
 
 
 def judge_memory(given, _):
