@@ -65,9 +65,13 @@ const stored_object* copy_stream::next_in(const copy_topic& topic, std::size_t& 
 
 void copy_stream::step_in_topic(std::size_t& budget) {
     if (sliced_) {
-        // The object exists, since a pass would have seen its removal, or else step() its erasure.
-        const stored_object& object = *source_->objects().find_object(*sliced_->type, sliced_->key);
-        return visit_slice(object, version_of(object.type(), object.key()));
+        const stored_object* const large = source_->objects().find_object(*sliced_->type, sliced_->key);
+        const std::uint64_t version = version_of(*sliced_->type, sliced_->key);
+        if (large != nullptr) {
+            return visit_slice(*large, version);
+        }
+        entry_ = unsent_entry{codec::copy_action::erase, version, std::exchange(sliced_, std::nullopt)->key};
+        return;
     }
     const stored_object* object = nullptr;
     if (unsent_topics_.empty()) {

@@ -63,7 +63,8 @@ public:
 
     /// True if the frames so far contain all changes up to this number.
     [[nodiscard]] bool covers(std::uint64_t changes) const noexcept {
-        return is_complete_ && !is_loading() && covered_ >= changes;
+        // The end of a series of slices may follow the pass that has skipped its object, and take several frames.
+        return is_complete_ && !is_loading() && !(has_topics_ && entry_) && covered_ >= changes;
     }
 
     /// True if there is work, and fewer than `window` bytes are unacknowledged.
