@@ -371,7 +371,8 @@ net::task<> asks_beside_a_pipeline(net::scope& children, bench* here) {
         const std::string said = co_await read_to(other, "+PONG\r\n");
         ++answers;
     }
-    BOOST_TEST(answers > 50);
+    // The pipeline gets a millisecond in each turn, and takes about 60 of them on a fast machine. A PING takes three.
+    BOOST_TEST(answers > 10);
 }
 
 net::task<> is_served_beside_a_pipeline(bench& here) {

@@ -122,6 +122,7 @@ request_server::enqueue(net::monotonic_time now, std::variant<call_id, own_calle
 std::optional<codec::keyspace_reply> request_server::try_at_once(net::monotonic_time now,
                                                                  open_request& open) {
     if (has_postponed_) {
+        open.was_postponed = true;
         return std::nullopt;
     }
     if (auto failure = begin(now, open)) {
@@ -144,7 +145,7 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     requests_.remove_if([&](open_request& each) {
         auto reply = each.has_begun ? std::nullopt : begin(now, each);
         // A postponed read keeps its place in the order, since later writes could otherwise use up each turn.
-        if (!reply && each.was_postponed && each.request.is_read() && !has_postponed_) {
+        if (!reply && each.has_begun && each.was_postponed && each.request.is_read() && !has_postponed_) {
             reply = finish(now, each, budget);
         }
         if (reply) {

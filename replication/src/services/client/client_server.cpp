@@ -226,7 +226,12 @@ void client_server::resume_write(client_link& link) {
     link.postponed.pop_front();
     postponed_bytes_ -= waiting_cost(next.message);
     if (loop_->now() < next.answer->deadline) {
-        carry_out(link, next.message, *next.answer);
+        try {
+            carry_out(link, next.message, *next.answer);
+        } catch (const std::exception& e) {
+            // An exception from a handler must neither stop the node, nor fail the write that has just arrived.
+            next.answer->status = result<>::unknown(errc::interrupted, e.what());
+        }
     } else {
         next.answer->status = result<>::rejected(errc::unavailable, "earlier writes have used up the time");
         ++rejected_;
@@ -243,14 +248,7 @@ net::task<> client_server::resume_writes(link_id id) {
         }
         client_link& link = found->second;
         while (!link.postponed.empty() && applying_.admit(link.ticket, loop_->statistics().turns)) {
-            unsent_result& answer = *link.postponed.front().answer;
-            try {
-                resume_write(link);
-            } catch (const std::exception& e) {
-                // An exception from a handler must not stop the node.
-                answer.status = result<>::unknown(errc::interrupted, e.what());
-                answer.is_pending = false;
-            }
+            resume_write(link);
             schedule(id, link);
             request_tick();
         }
