@@ -19,6 +19,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 /// No other test may use this type, since it would not see the specialization.
@@ -653,6 +654,52 @@ BOOST_AUTO_TEST_CASE(a_large_object_is_saved_as_of_one_moment) {
         BOOST_TEST_REQUIRE(votes->contains(key));
         BOOST_TEST_REQUIRE((key == window - 1 || votes->find(key)->value() == 4));
     }
+}
+
+BOOST_AUTO_TEST_CASE(counters_that_are_removed_while_their_map_is_saved_do_not_return) {
+    constexpr int keys = 6000;
+    constexpr int removed = 2000;
+    backup_lab lab(false);
+    auto votes = lab[1]->open<vote_map>("votes");
+    // The removal comes ever later, until that is too late for the backup.
+    for (int delay = 10; votes->size() != keys; delay *= 2) {
+        votes.update([](auto table) {
+            for (int key = 0; key < keys; ++key) {
+                table.update(key, [](auto count) { count.increment(); });
+            }
+        });
+        const auto saved = lab.spawn(lab[1], write_backup(*lab[1], "/monday"));
+        int events = 0;
+        lab.await([&] { return ++events >= delay || saved->has_value(); });
+        votes.update([](auto table) {
+            for (int key = 0; key < removed; ++key) {
+                table.remove(key);
+            }
+        });
+        lab.await([&] { return saved->has_value(); });
+        BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
+        BOOST_TEST_REQUIRE((votes->size() == keys || votes->size() == keys - removed), votes->size());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_second_restore_at_the_same_time_removes_no_parts_of_the_first) {
+    constexpr std::size_t pages = 100;
+    backup_lab lab(false);
+    for (std::size_t number = 0; number < pages; ++number) {
+        lab.put_page("book", static_cast<int>(number));
+    }
+    lab.save();
+    auto book = lab[1]->open<page_map>("book");
+    book.remove();
+    const auto& first = lab.start_restore(1);
+    lab.await([&] { return book->size() > pages / 4; });
+    const auto& second = lab.start_restore(2);
+    std::size_t most = 0;
+    lab.await([&] {
+        BOOST_REQUIRE(book->size() >= std::exchange(most, book->size()));
+        return first.done && second.done;
+    });
+    BOOST_TEST((book->size() == pages && !book.deadline()));
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_is_replaced_while_it_is_saved_keeps_none_of_its_earlier_parts) {

@@ -461,9 +461,10 @@ private:
     [[nodiscard]] net::task<> write_ordinary(std::span<const std::byte> objects);
     /// Returns the last part of the object that begins with the present item; nothing if its parts are void.
     [[nodiscard]] net::task<std::optional<detail::saved_part>> find_last_part();
+    /// Adds the removals of a part to `removals_`.
+    void gather_removals(const detail::saved_object& part);
     /// Returns nothing if the object is not to be written, and counts it then.
-    [[nodiscard]] std::optional<detail::partial_restore> begin_large_object(const detail::saved_object& last,
-                                                                            std::uint64_t random);
+    [[nodiscard]] std::optional<detail::partial_restore> begin_large_object(const detail::saved_object& last);
     /// Returns false if an object is not selected, or is skipped.
     [[nodiscard]] bool admit(const detail::saved_object& saved);
     [[nodiscard]] net::task<> pace();
@@ -478,6 +479,8 @@ private:
     detail::backup_reader in_;
     /// Reads ahead, to the last part of a large object.
     detail::backup_reader ahead_;
+    /// The removals in the parts that `ahead_` has read of its present object; null if the type has none.
+    std::unique_ptr<unpacked_object> removals_;
     format_obstacles obstacles_;
     /// The size of the items that were written since pace() has last waited for the other nodes.
     std::size_t unacknowledged_bytes_ = 0;
@@ -552,12 +555,14 @@ net::task<> item_restorer::write_ordinary(std::span<const std::byte> objects) {
 }
 
 net::task<std::optional<detail::saved_part>> item_restorer::find_last_part() {
+    removals_ = nullptr;
     for (;;) {
         if (ahead_.items() >= in_.items()) {
             const detail::saved_part part = detail::saved_part::read(crdt::byte_reader(ahead_.payload()));
             if (part.is_first && ahead_.items() > in_.items()) {
                 co_return std::nullopt;
             }
+            gather_removals(part.object);
             if (part.is_last) {
                 co_return part.object.state.empty() ? std::nullopt : std::optional(part);
             }
@@ -566,8 +571,22 @@ net::task<std::optional<detail::saved_part>> item_restorer::find_last_part() {
     }
 }
 
-std::optional<detail::partial_restore> item_restorer::begin_large_object(const detail::saved_object& last,
-                                                                         std::uint64_t random) {
+void item_restorer::gather_removals(const detail::saved_object& part) {
+    // Most removals come with the last part. But the reset of a counter is a write, which may be in any part.
+    const object_type* const type = detail::node_access::objects(target_).types().find(part.type);
+    if (type == nullptr || !type->is_removable() || part.state.empty() ||
+        !part.key.starts_with(options_.prefix)) {
+        return;
+    }
+    std::unique_ptr<unpacked_object> found = part.decode(*type)->part_of({});
+    if (removals_ != nullptr) {
+        removals_->absorb(*found, nullptr);
+    } else {
+        removals_ = std::move(found);
+    }
+}
+
+std::optional<detail::partial_restore> item_restorer::begin_large_object(const detail::saved_object& last) {
     if (!admit(last)) {
         return std::nullopt;
     }
@@ -584,16 +603,16 @@ std::optional<detail::partial_restore> item_restorer::begin_large_object(const d
     if (detail::count_if_void(*copy, objects.wall_time(), run_.counts)) {
         return std::nullopt;
     }
-    return detail::partial_restore{
-        .home = home.value, .marker = restore_step::marker_for(random), .removals = copy->part_of({})};
+    // All restores of one backup use one marker, so that two at once complete each other's work instead of removing it.
+    const std::uint64_t marker = restore_step::marker_for(in_.summary().time);
+    return detail::partial_restore{.home = home.value, .marker = marker, .removals = std::move(removals_)};
 }
 
 net::task<backup_item> item_restorer::restore_large_object() {
-    net::loop& here = co_await net::this_loop();
     const std::optional<detail::saved_part> last = co_await find_last_part();
     std::optional<detail::partial_restore> object;
     if (last) {
-        object = begin_large_object(last->object, here.random());
+        object = begin_large_object(last->object);
     }
     if (object && object->home.space != nullptr) {
         // As for small objects, a key that a client has written since the restore began counts as present.

@@ -55,8 +55,10 @@ public:
 private:
     part_outcome write_anew(const stored_object& copy, const part_position& at) {
         const stored_object* const found = find_visible(copy);
+        const bool has_own_marker =
+            found != nullptr && at.marker != 0 && expires_between(*found, at.marker - 1000, at.marker);
         if (at.has_begun) {
-            if (found == nullptr || !expires_between(*found, at.marker - 1000, at.marker)) {
+            if (!has_own_marker) {
                 return skip(copy,
                             "a client or another restore has replaced the key or its deadline meanwhile");
             }
@@ -65,8 +67,11 @@ private:
         } else if (found != nullptr && !rules_.overwrite && !is_unfinished(*found)) {
             return count(counts_.present);
         }
+        // Another restore of this backup may be about to finish the object, and would not notice the removal of its parts.
+        // The parts of other types would add up, but their restores hold the lock.
+        const bool continues = at.has_begun || (has_own_marker && catalog_.is_idempotent(&copy.type()));
         const part_outcome done =
-            write(copy, {.replaces = !at.has_begun, .marker = at.is_last ? 0 : at.marker}, at.is_last);
+            write(copy, {.replaces = !continues, .marker = at.is_last ? 0 : at.marker}, at.is_last);
         // An empty object keeps no marker.
         return done == part_outcome::written && find_visible(copy) == nullptr ? part_outcome::unchanged
                                                                               : done;

@@ -212,7 +212,7 @@ net::task<> part_client::until_room(object_home home) {
 net::task<bool> part_client::restore(partial_restore& object, const saved_part& part, restore_run& run) {
     saved_part sent = part;
     crdt::byte_writer remaining;
-    if (object.removals != nullptr && !part.is_last) {
+    if (object.removals != nullptr) {
         const std::unique_ptr<unpacked_object> content = part.object.decode(object.removals->type());
         // absorb() consumes its argument.
         content->absorb(*object.removals->clone(), nullptr);

@@ -3,8 +3,8 @@
 // The node that runs the backup has a part_client. It asks the part_server at the object's home: a replica of its
 // shard, or the client's own server for an ordinary object.
 //
-// A part consists of slices (crdt/slice.hpp). The object keeps changing while they are taken, so the last part has the
-// removals that concern the others. A restore reads that part first, and applies these removals to each part before it
+// A part consists of slices (crdt/slice.hpp). The object keeps changing while they are taken, so later parts have
+// removals that concern earlier ones. A restore gathers these removals first, and applies them to each part before it
 // writes it. The result is the object as it was at the last part.
 #pragma once
 
@@ -57,7 +57,7 @@ struct partial_restore {
     /// See part_position.
     std::uint64_t marker = 0;
     bool has_begun = false;
-    /// The removals of the last part; null if the type has none.
+    /// The removals of all parts; null if the type has none.
     std::unique_ptr<unpacked_object> removals = {};
 };
 

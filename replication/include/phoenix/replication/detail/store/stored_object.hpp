@@ -55,10 +55,10 @@ struct restore_step {
     static constexpr std::uint64_t markers_begin = 7'957'123'456'000'000;
     static constexpr std::uint64_t markers_end = markers_begin + 1'000'000'000;
 
-    /// Returns a marker for a random number. Markers also differ as milliseconds. They are odd, like those deadlines of
+    /// Returns a marker for any number, such as the time of a backup. Markers also differ as milliseconds. They are odd, like those deadlines of
     /// fields that an update keeps.
-    [[nodiscard]] static constexpr std::uint64_t marker_for(std::uint64_t random) noexcept {
-        return markers_begin + random % (markers_end - markers_begin) / 1000 * 1000 + 1;
+    [[nodiscard]] static constexpr std::uint64_t marker_for(std::uint64_t number) noexcept {
+        return markers_begin + number % (markers_end - markers_begin) / 1000 * 1000 + 1;
     }
 
     /// False if the step adds to the content of the earlier ones.
