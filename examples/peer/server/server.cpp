@@ -765,6 +765,7 @@ net::task<std::optional<std::span<const std::byte>>> connection::read_large() {
 net::task<bool> connection::wait_for_memory(std::size_t added, std::size_t bound) {
     const net::monotonic_time due = net::later(loop_.now(), memory_wait_max);
     while (all_.run.peers().used_memory() + added > bound) {
+        std::ignore = all_.run.keys().make_room();
         // The buffers of earlier requests count until they are released.
         if (replication::unstable::buffers(all_.node).release_some()) {
             co_await net::next_turn();

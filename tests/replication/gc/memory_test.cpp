@@ -232,6 +232,23 @@ BOOST_FIXTURE_TEST_CASE(a_burst_evicts_at_once_and_spares_the_objects_in_use, ca
     BOOST_TEST(held.size() == 1U);
 }
 
+BOOST_FIXTURE_TEST_CASE(the_writes_of_a_callback_do_not_evict_the_object_that_it_is_shown, caching_nodes) {
+    settle();
+    fill(1, "kept:", entries_max - 2);
+    std::size_t size = 0;
+    const subscription watching = at(1)->open<names>("cache:shown").on_change([&](const names& shown) {
+        if (size == 0) {
+            for (const char* const key : {"a", "b", "c", "d"}) {
+                put(1, key);
+            }
+            size = 1 + shown.size();
+        }
+    });
+    put(1, "cache:shown");
+    world.run_for(10ms);
+    BOOST_TEST(size == 2U);
+}
+
 BOOST_FIXTURE_TEST_CASE(the_tombstones_of_small_objects_are_freed_at_once_without_an_absent_member,
                         caching_nodes) {
     settle();

@@ -177,6 +177,16 @@ BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
     BOOST_TEST(here.remove(1, 3, departure::for_good, removal_mode::forced).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(a_full_cache_keeps_no_node_from_leaving) {
+    removal_lab here;
+    here.factor = 2;
+    here.common.memory_max = small_memory;
+    here.common.cache_prefixes = {""};
+    here.start(3, true);
+    here.fill(270);
+    BOOST_TEST(is_outcome(here.await(here[3], list_of(here[3]).leave()), ok, ""));
+}
+
 BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
     removal_lab here;
     here.start(3, false);

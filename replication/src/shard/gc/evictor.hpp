@@ -111,6 +111,8 @@ public:
 
     ~eviction_queue() override { detach(); }
 
+    [[nodiscard]] bool is_cached(const stored_object& object) const noexcept;
+
     [[nodiscard]] std::uint64_t evicted() const noexcept { return evicted_; }
 
 private:
@@ -138,7 +140,6 @@ private:
     void detach() noexcept;
     void note_change(const stored_object& object) noexcept;
     void note_read(std::size_t index) noexcept;
-    [[nodiscard]] bool is_cached(const stored_object& object) const noexcept;
     void append(std::uint32_t index) noexcept;
     void unlink(std::uint32_t index) noexcept;
     /// Does nothing if the object is not in the queue.

@@ -130,6 +130,10 @@ void memory_census::mark_cache(bool is_whole_shard) {
                                                               : options_.cache_prefixes);
 }
 
+bool memory_census::is_cached(const stored_object& object) const noexcept {
+    return cached_ != nullptr && cached_->is_cached(object);
+}
+
 net::monotonic_time memory_census::evict(net::monotonic_time now) {
     if (root_->evictor_ == nullptr) {
         return net::no_deadline;

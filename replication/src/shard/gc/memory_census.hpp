@@ -152,6 +152,9 @@ public:
     /// once, and for a placed shard after report_to().
     void mark_cache(bool is_whole_shard);
 
+    /// True if the node may evict this object of the shard.
+    [[nodiscard]] bool is_cached(const stored_object& object) const noexcept;
+
     /// Evicts objects of any shard if changes from peers call for that. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time evict(net::monotonic_time now);
 
