@@ -57,8 +57,9 @@ def is_listening(port):
         return probe.connect_ex((HOST, port)) == 0
 
 
-def record(cluster, compression, rounds):
-    """Returns the frames between two peers with disks and a Raft group, while both are written to."""
+def record(cluster, compression, rounds, awaited=None):
+    """Returns the frames between two peers with disks and a Raft group, while both are written to. The writes go on until
+    there is a frame of the kind `awaited`."""
     def options(number):
         return "--frame-authentication", "off", "--bootstrap-expect", 2, "--data", cluster.folder / f"data{number}"
 
@@ -72,6 +73,15 @@ def record(cluster, compression, rounds):
             for command in [("INCR", "hits")] * rounds + [("SET", "large", "x" * 150_000)]:
                 client(*command)
                 expect(client("WAIT", 1, 20_000) == 1, f"expected the other peer to receive {command[0]}")
+
+    def has_awaited():
+        for peer in first, second:
+            with peer.client() as client:
+                client("INCR", "hits")
+        return any(kind == awaited for kind, _ in recorder.frames)
+
+    if awaited:
+        within(20, has_awaited, f"a frame of the kind {awaited}")
     return list(recorder.frames)
 
 
@@ -107,8 +117,8 @@ def judge_frames(given, _random):
     expect(acknowledged >= {each["last"] for each in messages["batch"]}, f"expected a report for each batch, found {acknowledged}")
     say(f"flatc has printed {len(frames)} frames: {', '.join(sorted(kinds))}")
     with Cluster(given.program) as cluster:
-        kinds = {kind for kind, _ in record(cluster, "auto", given.rounds)}
-    expect("compact_ack" in kinds, f"expected compact acks by default, found {kinds}")
+        # The ack for a single write stays plain, so the first compact one may be a periodic report.
+        record(cluster, "auto", given.rounds, "compact_ack")
 
 
 if __name__ == "__main__":
