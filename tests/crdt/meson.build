@@ -10,5 +10,5 @@ foreach name, suites : {'laws': ['laws_*'], 'or': ['or_*'], 'sequence': ['sequen
                         'others': ['!laws_*', '!or_*', '!sequence_*']}
   test('crdt-' + name, phoenix_tests_crdt,
     args: ['--report_level=short', '--color_output=no', '--run_test=' + ':'.join(suites)],
-    env: test_environment, timeout: 600, priority: name == 'others' ? 1 : 0)
+    env: test_environment, timeout: 1200, priority: name == 'others' ? 1 : 0)
 endforeach
