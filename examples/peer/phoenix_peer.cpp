@@ -49,7 +49,6 @@
 #include <utility>
 #include <vector>
 
-#include <malloc.h>
 #include <unistd.h>
 
 namespace {
@@ -62,6 +61,7 @@ public:
                  const placed_keys* placed, prefix_change& prefixes)
         : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
           started_(here.now()), readiness_(here, node) {
+        heap_.set(node.admin().options().memory_max);
         replication::unstable::set_memory_gauge(node_, [this] { return used_memory(); });
     }
 
@@ -139,8 +139,15 @@ public:
     }
 
     [[nodiscard]] std::size_t used_memory() override {
-        return allocated_bytes() + replication::unstable::buffers(node_).bytes();
+        return heap_.measure(replication::unstable::buffers(node_).bytes());
     }
+
+    void set_memory_max(std::size_t bytes) override {
+        node_.admin().set_memory_max(bytes);
+        heap_.set(bytes);
+    }
+
+    [[nodiscard]] heap_limit& heap() noexcept { return heap_; }
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
@@ -189,6 +196,7 @@ private:
     prefix_change& prefixes_;
     net::monotonic_time started_;
     replication::readiness_probe readiness_;
+    heap_limit heap_;
     bool has_rejoined_ = false;
 };
 
@@ -250,6 +258,7 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
     children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
     children.spawn(release_free_memory(here, &replication::unstable::objects(*node),
                                        &replication::unstable::buffers(*node)));
+    children.spawn(around->heap().run(here, &replication::unstable::buffers(*node)));
     children.spawn(sweep_expired(here, node, &run->keys()));
     children.spawn(sweep_consensus_keys(node, consensus->group(), &consensus->keys()));
     children.spawn(doors->watch_certificates());
@@ -383,10 +392,6 @@ void fit_into_memory(net::loop_options& settings, std::size_t memory_max) {
         settings.write_block_bytes =
             32 * 1024; // the server's writes of 8 KiB need a block of four times that size
     }
-    // By default, glibc keeps freed blocks of up to 32 MiB in its heap, where the copies of large requests leave gaps.
-    const auto mapped_min = static_cast<int>(std::min<std::size_t>(memory_max / 128, 32UL << 20));
-    ::mallopt(M_MMAP_THRESHOLD, mapped_min);
-    ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_min);
 }
 
 int run_program(peer_options options) {

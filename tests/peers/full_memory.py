@@ -61,6 +61,21 @@ def check_eviction(peers, rounds):
     say(f"{left} of {count} cached keys are left after {evictions} evictions")
 
 
+def check_new_limit(peers):
+    """The status explains the resident memory of a full cache, which then shrinks to a lower limit."""
+    def is_explained():
+        found = dict(line.split(":", 1) for line in ask(peers[0], "INFO", "memory").splitlines() if ":" in line)
+        purposes = {name: int(size) for name, size in found.items() if name.startswith("mem_")}
+        return (sum(purposes.values()) == int(found["used_memory_rss"]) and purposes["mem_other"] < LIMIT / 4 and
+                min(purposes["mem_consensus_keys"], purposes["mem_raft_logs"], purposes["mem_batch_logs"]) > 0)
+
+    within(10, is_explained, lambda: f"the lines mem_* to add up, found {ask(peers[0], 'INFO', 'memory')}")
+    for peer in peers:
+        ask(peer, "CONFIG", "SET", "maxmemory", "16mb")
+    within(10, lambda: all(int(info(peer, "used_memory")) <= 16 << 20 for peer in peers), "the cache to shrink")
+    expect(ask(peers[1], "GET", "session") == "kept" and ask(peers[1], "KEYS", "cache:*"), "expected keys to remain")
+
+
 def judge_memory(given, _):
     with Cluster(given.program) as cluster:
         peers = start_group(cluster, options=(*OPTIONS, "--cache-prefix", "cache:"))
@@ -71,6 +86,7 @@ def judge_memory(given, _):
         if int(info(peers[0], "used_memory")) < 1 << 20:
             judge.skip("this build does not count its memory")
         check_eviction(peers, given.rounds)
+        check_new_limit(peers)
 
 
 if __name__ == "__main__":

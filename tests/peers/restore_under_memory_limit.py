@@ -85,25 +85,24 @@ def small_keys(prefix, size):
     return fill
 
 
-# The flag is true if the resident memory is bounded. The Raft group encodes and decodes each of its keys in one piece.
-DATA = {"hash": (one_collection("carts", True), True),
-        "placed_set": (one_collection("p:tags", False), True),
-        "counters": (many_counters, True),
-        "consensus_hash": (one_collection("raft:carts", True), False),
-        "small_keys": (small_keys("", 300), True),
-        "small_placed_keys": (small_keys("p:", 1000), True),
-        "small_consensus_keys": (small_keys("raft:", 1000), True)}
+DATA = {"hash": one_collection("carts", True),
+        "placed_set": one_collection("p:tags", False),
+        "counters": many_counters,
+        "consensus_hash": one_collection("raft:carts", True),
+        "consensus_set": one_collection("raft:tags", False),
+        "small_keys": small_keys("", 300),
+        "small_placed_keys": small_keys("p:", 1000),
+        "small_consensus_keys": small_keys("raft:", 1000)}
 
 
 def save_and_restore(given, random, name):
-    fill, is_bounded = DATA[name]
-    is_bounded = is_bounded and not re.search(rb"__[at]san_init", given.program.read_bytes())
+    is_bounded = not re.search(rb"__[at]san_init", given.program.read_bytes())
     admin, limit = Admin(given), given.limit * MIB
     with Cluster(given.program) as cluster:
         peers = start_group(cluster, options=(*FLAGS, "--memory-max", limit))
         until_placed(peers)
         empty = [peer.memory_bytes() for peer in peers]
-        queries = fill(peers, limit, random)
+        queries = DATA[name](peers, limit, random)
         answers = lambda peer: [until_served(peer, *query) for query in queries]
         until(lambda: answers(peers[0]) == answers(peers[1]) == answers(peers[2]), "the peers to agree")
         saved = answers(peers[0])

@@ -328,7 +328,8 @@ BOOST_AUTO_TEST_CASE(command_and_config_describe_the_server) {
     BOOST_TEST(run({"COMMAND", "DOCS", "get"}).starts_with("*2\r\n$3\r\nget\r\n*4\r\n$7\r\nsummary\r\n"));
     BOOST_TEST(run({"COMMAND", "GETKEYS"}) == "-ERR unknown subcommand 'GETKEYS'. Try COMMAND HELP.\r\n");
     BOOST_TEST(run({"CONFIG", "GET", "sav*"}) == "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
-    BOOST_TEST(run({"CONFIG", "SET", "save", ""}) == "-ERR unknown subcommand 'SET'. Try CONFIG HELP.\r\n");
+    BOOST_TEST(run({"CONFIG", "SET", "save", ""}).starts_with("-ERR expected CONFIG SET maxmemory <size>"));
+    BOOST_TEST(run({"CONFIG", "REWRITE"}) == "-ERR unknown subcommand 'REWRITE'. Try CONFIG HELP.\r\n");
     BOOST_TEST(run({"INFO", "server"}).find("redis_version:") != std::string::npos);
     BOOST_TEST(run({"INFO", "server"}).find("\r\nos:Linux ") != std::string::npos);
     BOOST_TEST(run({"INFO", "server"}).find("# Clients") == std::string::npos);
@@ -469,6 +470,24 @@ BOOST_AUTO_TEST_CASE(glob_patterns_match_as_in_redis) {
         stars += "*a";
     }
     BOOST_TEST(!matches_glob(stars + "b", std::string(5000, 'a')));
+}
+
+BOOST_AUTO_TEST_CASE(the_memory_limit_takes_the_units_of_redis) {
+    bench run;
+    run.around.memory = 20'000'000;
+    for (const char* const size :
+         {"", "mb", "-1", "1.5gb", "15mb", "20tb", "9999999999gb", "99999999999999999999"}) {
+        BOOST_TEST(run({"CONFIG", "SET", "maxmemory", size}).starts_with("-ERR expected 0, or a size"));
+    }
+    for (const auto& [size, fits] : {std::pair{"19m", false},
+                                     {"20000000", true},
+                                     {"19MB", false},
+                                     {"20MiB", true},
+                                     {"17000k", false},
+                                     {"0", true}}) {
+        BOOST_TEST(run({"CONFIG", "SET", "MaxMemory", size}) == ok);
+        BOOST_TEST((run({"SET", "a", "1"}) == ok) == fits);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(above_the_memory_limit_only_commands_that_add_data_are_refused) {

@@ -331,6 +331,32 @@ BOOST_AUTO_TEST_CASE(a_thread_can_remove_elements_while_the_memory_is_full) {
     BOOST_TEST(!add(1));
 }
 
+BOOST_AUTO_TEST_CASE(the_copies_of_views_count_towards_the_memory_limit) {
+    constexpr std::size_t bytes = 100'000;
+    node_options options = options_of(1);
+    options.memory_max = 16UL << 20;
+    node_thread one(options, quiet());
+    const auto add = [&](int number) {
+        one.update<texts>("text:" + std::to_string(number),
+                          [](auto all) { all.put("key", std::string(bytes, 'x')); })
+            .throw_if_failed();
+        return one.flush().error;
+    };
+    const auto viewed_bytes = [&] {
+        return one.call([](node& self) { return self.status().memory.auxiliary.views; }).get();
+    };
+    for (int number = 0; number < 60; ++number) {
+        BOOST_TEST(!add(number));
+    }
+    {
+        const auto all = one.view_of_prefix<texts>("text:");
+        BOOST_TEST(eventually([&] { return viewed_bytes() > 2 * 60 * bytes; }));
+        BOOST_TEST(add(60) == errc::memory_full);
+    }
+    BOOST_TEST(eventually([&] { return viewed_bytes() == 0; }));
+    BOOST_TEST(!add(60));
+}
+
 BOOST_AUTO_TEST_CASE(a_failed_write_is_reported_to_the_thread_that_made_it) {
     std::atomic<int> failures = 0;
     node_thread one(options_of(1), quiet({.on_write_failure = [&](std::string_view, const result<>&) {

@@ -70,6 +70,7 @@ constexpr std::array entries{
     acl_command{"config", slow},
     acl_command{"config|get", operating, acl_need::nothing, -3},
     acl_command{"config|help", slow, acl_need::nothing, 2},
+    acl_command{"config|set", operating, acl_need::nothing, -4},
     acl_command{"copy", write | keyspace | slow, acl_need::read}.and_later_keys(acl_need::write),
     acl_command{"dbsize", read | keyspace | fast},
     acl_command{"decr", write | string | fast, acl_need::read_write},

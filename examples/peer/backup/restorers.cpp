@@ -85,46 +85,33 @@ void write_saved_value(keyspace& keys, std::string_view key, const redis_value& 
 /// Divides a saved value into commands that fit into one entry of the log each, unless a single element is larger.
 class value_commands {
 public:
-    /// The arguments must outlive the object.
-    value_commands(const std::string& key, const raft_value& saved) : key_(key), saved_(saved) {
-        if (const auto* const hash = std::get_if<raft_hash>(&saved.content)) {
-            next_field_ = hash->begin();
-        }
-    }
+    value_commands(std::string key, raft_value saved) : key_(std::move(key)), rest_(std::move(saved)) {}
 
     [[nodiscard]] bool is_done() const noexcept { return is_done_; }
 
     [[nodiscard]] std::vector<std::string> next() {
-        if (saved_.visible() == redis_value::type::string) {
-            is_done_ = true;
-            return {"SET", key_, *saved_.string().written};
-        }
-        const auto* const hash = std::get_if<raft_hash>(&saved_.content);
-        std::vector<std::string> words{hash != nullptr ? "HSET" : "SADD", key_};
-        std::size_t bytes = 0;
-        const auto add = [&](std::string_view word) {
-            bytes += words.emplace_back(word).size() + element_overhead;
-        };
-        while (!is_done_ && bytes < raft_part::bytes_max / 4) {
-            if (hash != nullptr) {
-                add(next_field_->first);
-                add(next_field_->second);
-                is_done_ = ++next_field_ == hash->end();
-            } else {
-                const redis_value::page page = saved_.scan_members(next_member_, 1);
-                std::ranges::for_each(page.names, add);
-                next_member_ = page.next_cursor;
-                is_done_ = next_member_ == 0;
+        is_done_ = !rest_.is_large();
+        raft_value part = is_done_ ? std::move(rest_) : rest_.take_front();
+        std::vector<std::string> words{"SET", key_};
+        if (auto* const text = std::get_if<std::string>(&part.content)) {
+            words.push_back(std::move(*text));
+        } else if (part.visible() == redis_value::type::hash) {
+            words.front() = "HSET";
+            for (const auto& [name, field] : part.fields()) {
+                words.emplace_back(name);
+                words.push_back(*field.written);
             }
+        } else {
+            const std::vector<std::string_view> members = part.members();
+            words.front() = "SADD";
+            words.insert(words.end(), members.begin(), members.end());
         }
         return words;
     }
 
 private:
-    const std::string& key_;
-    const raft_value& saved_;
-    raft_hash::const_iterator next_field_;
-    std::uint64_t next_member_ = 0;
+    const std::string key_;
+    raft_value rest_;
     bool is_done_ = false;
 };
 
@@ -150,7 +137,7 @@ struct consensus_restore {
 };
 
 [[nodiscard]] phoenix::net::task<> restore_consensus_key(consensus_restore to, const std::string& key,
-                                                         const raft_value& saved, bool overwrite,
+                                                         raft_value saved, bool overwrite,
                                                          replication::restore_result& counts) {
     phoenix::net::loop& here = co_await phoenix::net::this_loop();
     const unix_milliseconds marker = restore_step::marker_for(here.random()) / 1000;
@@ -182,8 +169,8 @@ struct consensus_restore {
         } else if (has_begun) {
             block.commands.push_back({"PERSIST", key});
         }
-        // The saved value is in memory until the key is complete, so it stands for the key in this check. It would count
-        // twice during the later steps, and beside a value of its own size that it replaces.
+        // The saved value stands for the key in this check, and shrinks as the key grows. It would count twice beside
+        // a value of its own size that it replaces.
         if (!has_begun && (present == nullptr || present->bytes() < saved.bytes() / 2)) {
             co_await replication::unstable::until_room_for_restore(to.node);
         }
@@ -200,11 +187,12 @@ struct consensus_restore {
             co_return;
         }
         has_begun = true;
+        saved = {}; // it shares its memory with `commands`
         write = commands.next();
     }
 }
 
-[[nodiscard]] phoenix::net::task<> restore_consensus_keys(consensus_restore to, const raft_keys& saved,
+[[nodiscard]] phoenix::net::task<> restore_consensus_keys(consensus_restore to, raft_keys& saved,
                                                           raft::log_index last,
                                                           const replication::restore_options& options,
                                                           replication::restore_result& counts) {
@@ -233,7 +221,9 @@ struct consensus_restore {
                 ++counts.skipped["the consensus keys: " + std::string(other_kind_of_key)];
             } else {
                 bytes += value.bytes();
-                writes.push_back(restore_consensus_key(to, next->first, value, options.overwrite, counts));
+                raft_value taken{std::move(saved.change(next->first)), std::nullopt};
+                writes.push_back(
+                    restore_consensus_key(to, next->first, std::move(taken), options.overwrite, counts));
             }
         }
         co_await phoenix::net::when_all(std::move(writes));
@@ -259,15 +249,19 @@ void enable_restores(replication::node& node, executor& run, const std::string& 
         node, replication::unstable::objects(node).types().at<redis_value>(), {write, true});
 
     const consensus_restore to{node, group, keys, run};
-    const auto propose = [to](const raft::state_machine& saved, raft::log_index last,
+    const auto propose = [to](raft::state_machine& saved, raft::log_index last,
                               const replication::restore_options& options,
                               replication::restore_result& counts) {
-        return restore_consensus_keys(to, static_cast<const raft_keys&>(saved), last, options, counts);
+        return restore_consensus_keys(to, static_cast<raft_keys&>(saved), last, options, counts);
     };
     const auto make_machine = [] {
         return std::make_unique<raft_keys>();
     };
-    replication::enable_restore(node, group_name, {make_machine, propose, true});
+    const auto needs_next_part = [](const raft::state_machine& saved) {
+        const auto& records = static_cast<const raft_keys&>(saved).records();
+        return records.size() > 0 && std::prev(records.end())->second.value.has_more;
+    };
+    replication::enable_restore(node, group_name, {make_machine, propose, true, needs_next_part});
 }
 
 } // namespace resp

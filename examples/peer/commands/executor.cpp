@@ -586,6 +586,16 @@ void executor::refuse_if_loading(const command& what) const {
     }
 }
 
+void executor::set_memory_max(std::size_t bytes) {
+    peers_.set_memory_max(bytes);
+    peers_.log(net::log_level::info, "memory_limit",
+               fmt::format("the memory limit is now {} bytes instead of {}, until the next start", bytes,
+                           std::exchange(options_.memory_max, bytes)));
+    if (buffers_ != nullptr) {
+        buffers_->limit_changed();
+    }
+}
+
 inline void executor::refuse_if_full(const command& what) {
     if (options_.memory_max != 0 && what.has(command_flag::deny_oom) && !keys_->make_room() &&
         peers_.used_memory() > options_.memory_max) [[unlikely]] {

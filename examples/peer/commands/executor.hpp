@@ -98,6 +98,9 @@ public:
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
+    /// Calls node_admin::set_memory_max().
+    virtual void set_memory_max(std::size_t /*bytes*/) {}
+
     [[nodiscard]] virtual std::vector<node_id> absent_members() const { return {}; }
 
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
@@ -117,6 +120,18 @@ public:
 
     /// Returns the Placement section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_placement() const { return {}; }
+};
+
+/// The memory of the connections, which their server manages.
+class client_buffers {
+public:
+    virtual ~client_buffers() = default;
+
+    /// The size of the large requests that are arriving, and of the replies that wait outside the heap.
+    [[nodiscard]] virtual std::size_t request_bytes() const noexcept = 0;
+    [[nodiscard]] virtual std::size_t reply_bytes() const noexcept = 0;
+    /// Called when executor_options::memory_max has changed.
+    virtual void limit_changed() noexcept = 0;
 };
 
 /// The state of one connection.
@@ -342,6 +357,14 @@ public:
 
     [[nodiscard]] const executor_options& options() const noexcept { return options_; }
 
+    /// Changes the memory limit of the executor, of its server and of its node. Precondition: the limit is valid.
+    void set_memory_max(std::size_t bytes);
+
+    /// Null while no server runs.
+    [[nodiscard]] const client_buffers* buffers() const noexcept { return buffers_; }
+
+    void set_buffers(client_buffers* buffers) noexcept { buffers_ = buffers; }
+
     [[nodiscard]] const std::map<std::uint64_t, client_state*>& clients() const noexcept { return clients_; }
 
     [[nodiscard]] std::uint64_t connections() const noexcept { return connections_; }
@@ -406,7 +429,8 @@ private:
     std::optional<std::string_view> shard_tag_;
     cluster& peers_;
     replication::update_log& updates_;
-    const executor_options options_;
+    executor_options options_;
+    client_buffers* buffers_ = nullptr;
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
     std::uint64_t samples_ = 0;

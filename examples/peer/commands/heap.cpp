@@ -86,11 +86,8 @@ net::task<> trim_heap(net::loop* here) {
 
 /// Returns the number of resident bytes that are neither allocated nor backed by a file; 0 if it is unknown.
 [[nodiscard]] std::size_t wasted_bytes(const crdt::buffer_allocator& buffers) {
-    std::size_t size = 0;
-    std::size_t resident = 0;
-    std::size_t of_files = 0;
-    std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
-    const std::size_t anonymous = (resident - of_files) * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    const resident_memory resident = measure_resident();
+    const std::size_t anonymous = resident.all - resident.of_files;
     return anonymous - std::min(anonymous, allocated_bytes() + buffers.bytes() + buffers.spare_bytes());
 }
 
@@ -202,11 +199,13 @@ net::task<net::nanoseconds> defragment(net::loop* here, replication::object_stor
 
 } // namespace
 
-std::size_t resident_bytes() {
+resident_memory measure_resident() {
     std::size_t size = 0;
     std::size_t resident = 0;
-    std::ifstream("/proc/self/statm") >> size >> resident;
-    return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    std::size_t of_files = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
+    const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    return {resident * page, of_files * page};
 }
 
 [[gnu::noinline]] void* allocate_counted(std::size_t bytes) {
@@ -227,6 +226,30 @@ std::size_t resident_bytes() {
 
 std::size_t allocated_bytes() noexcept {
     return counted_bytes.load(std::memory_order_relaxed);
+}
+
+void heap_limit::set(std::size_t memory_max) noexcept {
+    memory_max_ = memory_max;
+    if (memory_max != 0) {
+        // By default, glibc keeps freed blocks of up to 32 MiB in its heap, where the copies of large requests leave gaps.
+        const auto mapped_min = static_cast<int>(std::min<std::size_t>(memory_max / 128, 32UL << 20));
+        ::mallopt(M_MMAP_THRESHOLD, mapped_min);
+        ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_min);
+    }
+}
+
+net::task<> heap_limit::run(net::loop* here, const crdt::buffer_allocator* buffers) {
+    for (;;) {
+        co_await is_exceeded_.wait();
+        const net::nanoseconds began = thread_time();
+        if (wasted_bytes(*buffers) > memory_max_ / 8) {
+            here->release_memory();
+            co_await trim_heap(here);
+        }
+        peak_ = allocated_bytes();
+        is_exceeded_.reset();
+        co_await net::sleep_for(std::min<net::nanoseconds>(9 * (thread_time() - began), 100ms));
+    }
 }
 
 net::task<> release_free_memory(net::loop* here, replication::object_store* objects,

@@ -5,14 +5,20 @@
 // new blocks. Redis calls this active defragmentation.
 #pragma once
 
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <algorithm>
 #include <cstddef>
 
 namespace resp {
+
+/// The range of a memory limit other than 0.
+inline constexpr std::size_t memory_max_min = std::size_t{16} << 20;
+inline constexpr std::size_t memory_max_max = std::size_t{1} << 60;
 
 /// malloc and free for the program's operators new and delete, which count the bytes in use. glibc's own statistics visit
 /// all free blocks, which stops the loop after many deletions. Thread-safe. allocate_counted() throws std::bad_alloc.
@@ -22,13 +28,48 @@ void free_counted(void* block) noexcept;
 /// Returns the size of the blocks from allocate_counted() that are in use, with the overhead of malloc.
 [[nodiscard]] std::size_t allocated_bytes() noexcept;
 
-/// Returns the physical memory of the process, in bytes; 0 if it is unknown.
-[[nodiscard]] std::size_t resident_bytes();
+/// The physical memory of the process, in bytes; 0 if it is unknown.
+struct resident_memory {
+    std::size_t all = 0;
+    /// The part that is backed by files, such as the program's code.
+    std::size_t of_files = 0;
+};
+
+[[nodiscard]] resident_memory measure_resident();
 
 /// Returns free memory to the system whenever the node has forgotten many keys, or freed much other memory. Runs until
 /// it is stopped.
 [[nodiscard]] phoenix::net::task<> release_free_memory(phoenix::net::loop* here,
                                                        phoenix::replication::object_store* objects,
                                                        phoenix::crdt::buffer_allocator* buffers);
+
+/// Returns free heap memory to the system without delay if the process would otherwise exceed its limit. Large values
+/// have mappings of their own, so they cannot reuse the memory of keys that were just deleted.
+class heap_limit {
+public:
+    /// 0 for no limit. Also makes malloc map the blocks that are large in proportion to the limit.
+    void set(std::size_t memory_max) noexcept;
+
+    /// Returns allocated_bytes() plus `mapped`, the size of the large values. Call it before each write.
+    [[nodiscard]] std::size_t measure(std::size_t mapped) noexcept {
+        const std::size_t allocated = allocated_bytes();
+        peak_ = std::max(peak_, allocated);
+        if (peak_ + mapped > memory_max_ && peak_ - allocated > memory_max_ / 8 && memory_max_ != 0)
+            [[unlikely]] {
+            is_exceeded_.set();
+        }
+        return allocated + mapped;
+    }
+
+    /// Runs until it is stopped.
+    [[nodiscard]] phoenix::net::task<> run(phoenix::net::loop* here,
+                                           const phoenix::crdt::buffer_allocator* buffers);
+
+private:
+    std::size_t memory_max_ = 0;
+    /// The highest value of allocated_bytes() since the last release. The heap may still have that much.
+    std::size_t peak_ = 0;
+    phoenix::net::event is_exceeded_;
+};
 
 } // namespace resp

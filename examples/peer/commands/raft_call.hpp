@@ -97,13 +97,13 @@ public:
             keys_.remove(arguments[1]);
             return nullptr;
         }
-        std::get<raft_hash>(keys_.change(arguments[1])).erase(std::string(name));
+        std::get<raft_hash>(keys_.change(arguments[1])).erase(name);
         return &hash;
     }
 
     /// Returns true if the field is new.
     bool set_field(std::string_view name, std::string_view text) {
-        return change_as<raft_hash>(arguments[1]).insert_or_assign(std::string(name), text).second;
+        return change_as<raft_hash>(arguments[1]).put(name, text);
     }
 
     void add_members(std::string_view key, std::span<const std::string_view> members) {

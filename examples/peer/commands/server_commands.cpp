@@ -43,9 +43,11 @@ constexpr auto command_help_lines = std::to_array<std::string_view>({
 });
 
 constexpr auto config_help_lines = std::to_array<std::string_view>({
-    "CONFIG <subcommand> [<argument> ...]. Settings change only at a restart. Subcommands are:",
+    "CONFIG <subcommand> [<argument> ...]. Subcommands are:",
     "GET <pattern> [<pattern> ...]",
     "    Returns the settings that match.",
+    "SET maxmemory <size>",
+    "    Changes the memory limit of this peer until its next start.",
     "HELP",
     "    Returns this text.",
 });
@@ -235,6 +237,70 @@ std::string describe_server(const call& c, const replication::node_status& statu
     return text;
 }
 
+/// The lines that begin with `mem_` add up to the resident memory, unless the estimates among them are too high.
+std::string describe_memory_use(const call& c, const replication::memory_status& node) {
+    const std::size_t used = c.owner.peers().used_memory();
+    const resident_memory resident = measure_resident();
+    const raft_keyspace* const consensus = c.owner.peers().consensus_keys();
+    const client_buffers* const clients = c.owner.buffers();
+    std::string text = line("used_memory", used) + line("used_memory_rss", resident.all) +
+                       line("used_memory_dataset", node.objects_used);
+    std::size_t counted = 0;
+    const auto add = [&](std::string_view name, std::size_t bytes) {
+        text += line(name, bytes);
+        counted += bytes;
+    };
+    add("mem_keys", node.objects_used);
+    add("mem_consensus_keys", consensus != nullptr ? consensus->memory_bytes() : 0);
+    add("mem_batch_logs", node.batches.used + node.auxiliary.shard_logs);
+    add("mem_unsent_changes", node.auxiliary.unsent);
+    add("mem_transfers", node.auxiliary.transfers);
+    add("mem_raft_logs", node.auxiliary.raft_logs);
+    add("mem_disk_queue", node.journal.used);
+    add("mem_requests", clients != nullptr ? clients->request_bytes() : 0);
+    add("mem_other", used - std::min(used, counted));
+    add("mem_replies", clients != nullptr ? clients->reply_bytes() : 0);
+    add("mem_code", resident.of_files);
+    add("mem_free", resident.all - std::min(resident.all, counted));
+    return text;
+}
+
+/// Reads a size as Redis does, such as 512mb or 1g, or as the flags do, such as 512MiB.
+[[nodiscard]] std::optional<std::size_t> parse_memory_size(std::string_view text) {
+    constexpr auto units = std::to_array<std::pair<std::string_view, std::int64_t>>({{"", 1},
+                                                                                     {"b", 1},
+                                                                                     {"k", 1000},
+                                                                                     {"m", 1'000'000},
+                                                                                     {"g", 1'000'000'000},
+                                                                                     {"kb", 1 << 10},
+                                                                                     {"mb", 1 << 20},
+                                                                                     {"gb", 1 << 30},
+                                                                                     {"kib", 1 << 10},
+                                                                                     {"mib", 1 << 20},
+                                                                                     {"gib", 1 << 30}});
+    const std::size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
+    const std::optional<std::int64_t> count = parse_integer(text.substr(0, digits));
+    for (const auto& [name, bytes] : units) {
+        if (count && equals_nocase(text.substr(digits), name) &&
+            *count <= std::int64_t{memory_max_max} / bytes) {
+            return static_cast<std::size_t>(*count * bytes);
+        }
+    }
+    return std::nullopt;
+}
+
+void run_config_set(call& c) {
+    if (c.count() != 4 || !equals_nocase(c.arguments[2], "maxmemory")) {
+        refuse("ERR expected CONFIG SET maxmemory <size>: other settings change only at a restart");
+    }
+    const std::optional<std::size_t> bytes = parse_memory_size(c.arguments[3]);
+    if (!bytes || (*bytes != 0 && *bytes < memory_max_min)) {
+        refuse("ERR expected 0, or a size of at least 16mb, such as 512mb or 2gb");
+    }
+    c.owner.set_memory_max(*bytes);
+    c.reply.simple("OK");
+}
+
 /// Formats a time as seconds with six decimals, as Redis does.
 std::string seconds(const timeval& time) {
     return fmt::format("{}.{:06}", time.tv_sec, time.tv_usec);
@@ -289,8 +355,12 @@ void run_latency(call& c) {
 }
 
 void run_config(call& c) {
-    if (check_subcommand(c) == "config|help") {
+    const std::string_view subcommand = check_subcommand(c);
+    if (subcommand == "config|help") {
         return reply_lines(c.reply, config_help_lines);
+    }
+    if (subcommand == "config|set") {
+        return run_config_set(c);
     }
     std::vector<std::pair<std::string, std::string>> settings{
         {"appendonly", c.owner.peers().status().durability ? "yes" : "no"},
@@ -335,10 +405,8 @@ void run_info(call& c) {
         text += line("maxclients", c.owner.traffic().clients_max);
     }
     if (section("Memory")) {
+        text += describe_memory_use(c, status.memory);
         // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
-        text += line("used_memory", c.owner.peers().used_memory());
-        text += line("used_memory_rss", resident_bytes());
-        text += line("used_memory_dataset", status.memory.objects_used);
         text += line("maxmemory", c.owner.options().memory_max);
         text += line("maxmemory_policy", eviction_policy(c));
         text += line("phoenix_deleted_keys", status.gc.removed_objects);

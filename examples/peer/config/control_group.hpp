@@ -3,14 +3,13 @@
 
 #include <phoenix/net/log.hpp>
 
+#include <peer/commands/heap.hpp>
+
 #include <cstddef>
 #include <filesystem>
 #include <string>
 
 namespace resp {
-
-/// The lowest value of --memory-max other than 0.
-inline constexpr std::size_t memory_max_min = std::size_t{16} << 20;
 
 struct memory_choice {
     /// 0 for no limit.

@@ -117,18 +117,11 @@ phoenix::replication::member_options complete_member_options(phoenix::replicatio
     return given;
 }
 
-/// Checks the limit, and lowers the limits for clients to their shares of it.
-void apply_memory_max(std::size_t memory_max, server_options& clients) {
-    if (memory_max < memory_max_min || memory_max > std::size_t{1} << 60) {
+void check_memory_max(std::size_t memory_max) {
+    if (memory_max != 0 && (memory_max < memory_max_min || memory_max > memory_max_max)) {
         throw std::invalid_argument(fmt::format(
             "--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found {}", memory_max));
     }
-    // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
-    const std::size_t one_value = std::min(clients.requests.bulk_bytes_max, memory_max) + (2UL << 20);
-    clients.total_backlog_bytes_max =
-        std::min(clients.total_backlog_bytes_max, std::max(memory_max / 4, one_value));
-    clients.backlog_bytes_max = std::min(clients.backlog_bytes_max, clients.total_backlog_bytes_max);
-    clients.total_request_bytes_max = std::min(clients.total_request_bytes_max, memory_max / 8);
 }
 
 /// A number format (number_options.hpp) that reads whole milliseconds into a count of nanoseconds.
@@ -570,9 +563,7 @@ parsed_options parse_options(int argc, char** argv) {
         if (app.count("--memory-max") == 0) {
             made.memory_max = made.default_memory.emplace(default_memory_max()).bytes;
         }
-        if (made.memory_max != 0) {
-            apply_memory_max(made.memory_max, made.clients);
-        }
+        check_memory_max(made.memory_max);
         if (app.count("--data") > 0 && made.data.empty()) {
             throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
         }

@@ -9,42 +9,112 @@
 
 namespace resp {
 
+namespace {
+
+/// The flags that follow the content of an encoded raft_value.
+constexpr std::uint64_t has_expiry_flag = 1;
+constexpr std::uint64_t has_more_flag = 2;
+
+[[nodiscard]] std::size_t text_bytes(const std::pair<const std::string, std::string>& field) noexcept {
+    return field.first.size() + field.second.size();
+}
+
+[[nodiscard]] std::size_t text_bytes(const raft_set::entry& member) noexcept {
+    return member.second.size();
+}
+
+struct front_size {
+    std::size_t elements = 0;
+    /// See raft_value::bytes().
+    std::size_t bytes = 0;
+};
+
+/// Measures the first elements of a hash or a set, until they have at least `bytes_max` bytes.
+[[nodiscard]] front_size measure_front(const raft_value& collection, std::size_t bytes_max) {
+    front_size front;
+    const auto add = [&](const auto& element) {
+        ++front.elements;
+        front.bytes += text_bytes(element) + element_overhead;
+        return front.bytes < bytes_max;
+    };
+    if (const auto* const hash = std::get_if<raft_hash>(&collection.content)) {
+        hash->entries.visit_from({}, add);
+    } else {
+        collection.set().entries.visit_from({}, add);
+    }
+    return front;
+}
+
+[[nodiscard]] std::size_t count_elements(const raft_value& collection) {
+    return std::visit([](const auto& content) { return content.size(); }, collection.content);
+}
+
+} // namespace
+
 raft_scalar raft_value::field(std::string_view name) const {
-    const auto& hash = std::get<raft_hash>(content);
-    const auto found = hash.find(std::string(name));
-    return {found != hash.end() ? &found->second : nullptr};
+    const auto* const found = std::get<raft_hash>(content).entries.find(std::string(name));
+    return {found != nullptr ? &found->second : nullptr};
 }
 
 std::vector<std::pair<std::string_view, raft_scalar>> raft_value::fields() const {
     std::vector<std::pair<std::string_view, raft_scalar>> all;
-    for (const auto& [name, text] : std::get<raft_hash>(content)) {
-        all.emplace_back(name, raft_scalar{&text});
-    }
+    std::get<raft_hash>(content).entries.visit_from({}, [&](const auto& each) {
+        all.emplace_back(each.first, raft_scalar{&each.second});
+        return true;
+    });
     return all;
 }
 
 redis_value::page raft_value::scan_fields(std::uint64_t /*cursor*/, std::size_t /*count*/) const {
     redis_value::page all;
-    for (const auto& each : std::get<raft_hash>(content)) {
+    for (const auto& each : fields()) {
         all.names.emplace_back(each.first);
     }
     return all;
 }
 
 std::size_t raft_value::bytes() const {
-    if (const auto* const hash = std::get_if<raft_hash>(&content)) {
-        std::size_t total = 0;
-        for (const auto& [name, text] : *hash) {
-            total += name.size() + text.size() + element_overhead;
-        }
-        return total;
+    return string().exists() ? string().written->size() : measure_front(*this, SIZE_MAX).bytes;
+}
+
+std::size_t raft_value::heap_bytes(crdt::heap_meter meter) const {
+    // A node of a tree, beyond `element_overhead`.
+    constexpr std::size_t node_bytes = 80;
+    if (string().exists()) {
+        return meter(*string().written);
     }
-    return string().exists() ? string().written->size() : set().bytes();
+    const front_size front = measure_front(*this, 64 * meter.samples);
+    return count_elements(*this) * (front.bytes / std::max<std::size_t>(front.elements, 1) + node_bytes);
+}
+
+bool raft_value::is_large() const {
+    return !string().exists() &&
+           measure_front(*this, raft::snapshot_part_bytes).elements < count_elements(*this);
+}
+
+raft_value raft_value::take_front() {
+    const std::size_t count = measure_front(*this, raft::snapshot_part_bytes).elements;
+    if (auto* const hash = std::get_if<raft_hash>(&content)) {
+        return {raft_hash{hash->entries.take_front(count)}, expiry, true};
+    }
+    return {raft_set{std::get<raft_set>(content).entries.take_front(count)}, expiry, true};
+}
+
+void raft_value::append(raft_value next) {
+    const auto append_as = [&]<class Collection>(Collection* own) {
+        auto* const later = std::get_if<Collection>(&next.content);
+        return own != nullptr && later != nullptr && own->entries.append(std::move(later->entries));
+    };
+    if (!has_more ||
+        !(append_as(std::get_if<raft_hash>(&content)) || append_as(std::get_if<raft_set>(&content)))) {
+        throw crdt::decode_error(crdt::errc::malformed_bytes, 0, "the next part of a consensus key");
+    }
+    has_more = next.has_more;
 }
 
 void raft_value::write(crdt::byte_writer& out) const {
     crdt::write_value(out, content);
-    crdt::write_value(out, expiry.has_value());
+    out.write_varint((expiry ? has_expiry_flag : 0) | (has_more ? has_more_flag : 0));
     if (expiry) {
         out.write_varint(*expiry);
     }
@@ -52,10 +122,22 @@ void raft_value::write(crdt::byte_writer& out) const {
 
 raft_value raft_value::read(crdt::byte_reader& in) {
     raft_value made{crdt::read_value<decltype(content)>(in), std::nullopt};
-    if (crdt::read_value<bool>(in)) {
+    const std::uint64_t flags = in.read_varint();
+    if ((flags & has_expiry_flag) != 0) {
         made.expiry = in.read_varint();
     }
+    made.has_more = (flags & has_more_flag) != 0;
     return made;
+}
+
+std::size_t raft_keyspace::memory_bytes() const {
+    // The nodes of `positions_` and of the records.
+    constexpr std::size_t key_bytes = 64 + crdt::heap_meter::block(32 + sizeof(std::string) + sizeof(record));
+    auto next = positions_.begin();
+    return crdt::heap_meter().extrapolate(size(), [&](crdt::heap_meter meter, std::size_t /*position*/) {
+        const auto& [key, found] = *records().lower_bound(next++->second);
+        return key_bytes + meter(key) + meter(found.value);
+    });
 }
 
 std::size_t raft_keyspace::bucket_of(std::string_view key) noexcept {

@@ -7,7 +7,7 @@
 #include <phoenix/replication/raft/kv_store.hpp>
 
 #include <peer/keyspace/key_prefixes.hpp>
-#include <peer/keyspace/raft_set.hpp>
+#include <peer/keyspace/raft_collections.hpp>
 #include <peer/keyspace/redis_value.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
@@ -28,8 +28,6 @@ namespace resp {
 
 namespace raft = phoenix::replication::raft;
 
-using raft_hash = std::map<std::string, std::string>;
-
 /// A string or a field of a hash, with the interface of `scalar`. Valid until the value changes.
 struct raft_scalar {
     const std::string* written = nullptr;
@@ -47,6 +45,8 @@ struct raft_value {
     /// A hash or a set is never empty.
     std::variant<std::string, raft_hash, raft_set> content;
     std::optional<unix_milliseconds> expiry;
+    /// True only for a result of take_front(), until the rest is appended.
+    bool has_more = false;
 
     [[nodiscard]] redis_value::type visible() const noexcept {
         return string().exists()                           ? redis_value::type::string
@@ -77,6 +77,15 @@ struct raft_value {
 
     /// Returns the size of the content, with `element_overhead`. Visits all members or fields.
     [[nodiscard]] std::size_t bytes() const;
+
+    /// Estimates the memory of the content from its first elements.
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const;
+
+    // See raft::divisible. A string is never large.
+    [[nodiscard]] bool is_large() const;
+    [[nodiscard]] raft_value take_front();
+    /// Throws crdt::decode_error if `next` does not continue this value.
+    void append(raft_value next);
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static raft_value read(crdt::byte_reader& in);
@@ -118,6 +127,9 @@ public:
 
     /// Returns a key that has none of the prefixes, or null. Takes logarithmic time for each prefix.
     [[nodiscard]] const std::string* find_outside(const key_prefixes& prefixes) const;
+
+    /// Estimates the memory of all keys from a sample.
+    [[nodiscard]] std::size_t memory_bytes() const;
 
     // --- Time.
 

@@ -51,7 +51,7 @@ void write_process_metrics(metric_writer& out, std::chrono::system_clock::time_p
     ::getrusage(RUSAGE_SELF, &used);
     out.counter("process_cpu_seconds_total", "CPU time of the process, in user and system mode.")
         .add(duration_of(used.ru_utime) + duration_of(used.ru_stime));
-    out.gauge("process_resident_memory_bytes", "Physical memory of the process.").add(resident_bytes());
+    out.gauge("process_resident_memory_bytes", "Physical memory of the process.").add(measure_resident().all);
     out.gauge("process_start_time_seconds", "The start of the process, since 1970.")
         .add(started.time_since_epoch());
 }

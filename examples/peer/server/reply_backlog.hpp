@@ -36,6 +36,8 @@ public:
     backlog_pool& operator=(const backlog_pool&) = delete;
     ~backlog_pool();
 
+    void set_limit(std::size_t bytes_max) noexcept { bytes_max_ = bytes_max; }
+
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
     /// The sum of reply_backlog::mapped_bytes().
@@ -54,7 +56,7 @@ public:
 private:
     friend reply_backlog;
 
-    const std::size_t bytes_max_;
+    std::size_t bytes_max_;
     std::size_t bytes_ = 0;
     std::size_t mapped_bytes_ = 0;
     std::list<reply_backlog*> all_;

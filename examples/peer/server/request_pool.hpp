@@ -49,6 +49,11 @@ public:
 
     explicit request_pool(std::size_t bytes_max) noexcept : bytes_max_(bytes_max) {}
 
+    void set_limit(std::size_t bytes_max) noexcept {
+        bytes_max_ = bytes_max;
+        wake_waiting();
+    }
+
     /// The sum of all reservations.
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
@@ -64,8 +69,8 @@ public:
 private:
     void wake_waiting() noexcept;
 
-    const std::size_t bytes_max_;
-    /// Invariant: at most `bytes_max_`, without the reservation `exceeding_`.
+    std::size_t bytes_max_;
+    /// At most `bytes_max_`, without the reservation `exceeding_`, unless that limit was just lowered.
     std::size_t bytes_ = 0;
     const reservation* exceeding_ = nullptr;
     /// In the order of arrival.

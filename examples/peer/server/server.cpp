@@ -117,6 +117,19 @@ struct memory_bounds {
     std::size_t limit;
 };
 
+/// Returns the options with the limits for clients lowered to their shares of the memory.
+[[nodiscard]] server_options with_client_shares(server_options options, std::size_t memory_max) noexcept {
+    if (memory_max != 0) {
+        // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
+        const std::size_t one_value = std::min(options.requests.bulk_bytes_max, memory_max) + (2UL << 20);
+        options.total_backlog_bytes_max =
+            std::min(options.total_backlog_bytes_max, std::max(memory_max / 4, one_value));
+        options.backlog_bytes_max = std::min(options.backlog_bytes_max, options.total_backlog_bytes_max);
+        options.total_request_bytes_max = std::min(options.total_request_bytes_max, memory_max / 8);
+    }
+    return options;
+}
+
 /// Returns the work of a request in the units of time_share. `what` is null for an unknown command.
 [[nodiscard]] std::size_t units_of(const command* what, std::span<const std::string_view> request) noexcept {
     return what == nullptr || what->is_quick() ? request.size() : time_share::timed_units;
@@ -134,7 +147,8 @@ struct service {
     raft_frontend* consensus;
     /// Null if there are no placed keys.
     const placed_keys* placed;
-    const server_options& options;
+    /// A result of with_client_shares().
+    server_options options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
     net::turn_budget long_requests;
@@ -182,6 +196,34 @@ struct service {
         out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
         entrance.write_metrics(out);
     }
+};
+
+/// Connects the pools of a service to its executor. Clients that are connected keep their own limits.
+class service_buffers final : public client_buffers {
+public:
+    service_buffers(service& all, const server_options& configured) noexcept
+        : all_(all), configured_(configured) {
+        all_.run.set_buffers(this);
+    }
+
+    service_buffers(const service_buffers&) = delete;
+    service_buffers& operator=(const service_buffers&) = delete;
+
+    ~service_buffers() override { all_.run.set_buffers(nullptr); }
+
+    [[nodiscard]] std::size_t request_bytes() const noexcept override { return all_.requests.bytes(); }
+
+    [[nodiscard]] std::size_t reply_bytes() const noexcept override { return all_.backlogs.mapped_bytes(); }
+
+    void limit_changed() noexcept override {
+        all_.options = with_client_shares(configured_, all_.run.options().memory_max);
+        all_.backlogs.set_limit(all_.options.total_backlog_bytes_max);
+        all_.requests.set_limit(all_.options.total_request_bytes_max);
+    }
+
+private:
+    service& all_;
+    const server_options& configured_;
 };
 
 /// Fails, so that its scope cancels the other tasks of a connection.
@@ -1437,10 +1479,11 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                 node,
                 consensus,
                 placed,
-                options,
+                with_client_shares(options, run.options().memory_max),
                 here.now() + options.opening_max,
                 net::turn_budget(here, long_request_bytes_a_turn),
                 time_share(here)};
+    const service_buffers buffers(all, options);
     const replication::telemetry::registration metrics = node.admin().metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     if (secure.context == nullptr) {

@@ -205,8 +205,8 @@ result<> departure_check::judge(const departure_plan& plan, const inventory_quer
 
 inventory departure_check::take_inventory(const inventory_query& query) const {
     shard& ordinary = node_.ordinary;
-    inventory found{.used_bytes = node_.memory_max != 0 ? ordinary.census().used_bytes() : 0,
-                    .bytes_max = node_.memory_max,
+    inventory found{.used_bytes = ordinary.census().memory_max() != 0 ? ordinary.census().used_bytes() : 0,
+                    .bytes_max = ordinary.census().memory_max(),
                     .has_objects = node_.has_past || ordinary.progress().has_opened(),
                     .unopened = node_.placed.find_unclaimed(),
                     .is_linked = node_.calls.link_to(query.node).has_value(),

@@ -31,8 +31,6 @@ public:
         const placed_shards& placed;
         const protocol_host& protocols;
         rpc_service& calls;
-        /// See node_options::memory_max.
-        std::size_t memory_max;
         /// True if the node has restored members or changes from its disk.
         const bool& has_past;
     };

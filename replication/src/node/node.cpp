@@ -89,8 +89,7 @@ void node_options::validate() const {
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
-    constexpr std::size_t memory_min = 16UL * 1024 * 1024;
-    expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
+    detail::validate_memory_max(memory_max);
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
     expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
@@ -133,6 +132,10 @@ node::~node() = default;
 
 operation_label::operation_label(node& writer, std::string_view operation) noexcept
     : operation_label(detail::node_access::impl(writer).data().updates(), operation) {}
+
+void detail::node_access::set_view_bytes(node& owner, std::size_t bytes) noexcept {
+    impl(owner).data().census().set_auxiliary(&auxiliary_memory::views, bytes);
+}
 
 raft::group node::open_group(const std::string& name, const std::shared_ptr<raft::state_machine>& machine) {
     PHOENIX_ASSERT(machine != nullptr, "a state machine is not null");

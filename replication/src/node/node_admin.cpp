@@ -21,6 +21,10 @@ const node_options& node_admin::options() const noexcept {
     return node_.services_->options();
 }
 
+void node_admin::set_memory_max(std::size_t bytes) {
+    node_.services_->set_memory_max(bytes);
+}
+
 net::task<> node_admin::bootstrap(net::nanoseconds timeout) {
     return node_.services_->bootstrap(timeout);
 }

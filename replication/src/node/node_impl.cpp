@@ -1129,6 +1129,20 @@ net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
     co_return all;
 }
 
+void node_impl::set_memory_shares(const node_options& options) {
+    memory_ = memory_shares_of(options);
+    shard_.set_memory_shares(shard_options_of(options, nullptr));
+    if (log_) {
+        log_->set_backlog_max(memory_.journal.share);
+    }
+}
+
+void validate_memory_max(std::size_t bytes) {
+    constexpr std::size_t memory_min = 16UL * 1024 * 1024;
+    constexpr options_check expect("node_options");
+    expect(bytes == 0 || bytes >= memory_min, "memory_max", "0, or at least 16 MiB");
+}
+
 node_options with_memory_shares(node_options options) {
     if (options.memory_max != 0) {
         const auto lower = [&](std::size_t& limit, std::size_t divisor) {
@@ -1144,6 +1158,7 @@ node_options with_memory_shares(node_options options) {
         // A Raft log keeps its entries in memory until a snapshot, even if their keys were removed.
         std::uint64_t& raft_log_bytes = options.tuning.raft.snapshot_after_bytes;
         raft_log_bytes = std::min<std::uint64_t>(raft_log_bytes, options.memory_max / 16);
+        lower(options.tuning.raft_group.trailing_bytes, 16);
         if (options.gc.pinned_bytes_max == 0) {
             options.gc.pinned_bytes_max = options.memory_max / 4;
         }

@@ -39,6 +39,9 @@ namespace phoenix::replication::detail {
 [[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
                                              const crdt::replica_id& self);
 
+/// Throws errc::invalid_options unless `bytes` is a valid node_options::memory_max.
+void validate_memory_max(std::size_t bytes);
+
 /// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
 [[nodiscard]] node_options with_memory_shares(node_options options);
 
@@ -79,6 +82,9 @@ public:
     [[nodiscard]] bool is_banned() const noexcept { return is_banned_; }
 
     [[nodiscard]] net::task<result<>> until_durable();
+
+    /// Applies a new memory limit. `options` must be a result of with_memory_shares().
+    void set_memory_shares(const node_options& options);
 
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
@@ -345,8 +351,7 @@ private:
     std::map<node_id, std::uint64_t> loaded_from_;
     /// True while each tick must call review_own_copy().
     bool is_review_due_ = true;
-    departure_check departures_{
-        {loop_, shard_, placed_, protocols_, *rpc_.service(), memory_.limit, has_past_}};
+    departure_check departures_{{loop_, shard_, placed_, protocols_, *rpc_.service(), has_past_}};
     /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
     /// The links that `source_` has not opened yet.

@@ -156,6 +156,13 @@ void write_buffers(metric_writer& out, const node_status& status) {
     if (status.durability) {
         add("journal", status.memory.journal);
     }
+    const auxiliary_memory& others = status.memory.auxiliary;
+    used.add({{"buffer", "shard_logs"}}, others.shard_logs);
+    used.add({{"buffer", "unsent"}}, others.unsent);
+    used.add({{"buffer", "transfers"}}, others.transfers);
+    used.add({{"buffer", "raft_logs"}}, others.raft_logs);
+    used.add({{"buffer", "views"}}, others.views);
+    used.add({{"buffer", "local_fields"}}, others.local_fields);
     auto objects = out.gauge("phoenix_object_memory_bytes", "Estimated memory of the objects of a type.");
     for (const type_memory& each : status.memory.types) {
         objects.add({{"type", each.type}}, each.bytes);

@@ -49,10 +49,18 @@ service_host::~service_host() {
     }
 }
 
+void service_host::set_memory_max(std::size_t bytes) {
+    validate_memory_max(bytes);
+    options_.memory_max = bytes;
+    core_->set_memory_shares(with_memory_shares(options_));
+}
+
 void service_host::attach(node_impl& core) {
     core_ = &core;
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
+    groups_.on_log_bytes(
+        std::bind_front(&memory_census::set_auxiliary, &core.data().census(), &auxiliary_memory::raft_logs));
     add(groups_);
     backups.census = &core.data().census();
     add(backups.lock);

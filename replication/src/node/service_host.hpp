@@ -46,6 +46,9 @@ public:
 
     [[nodiscard]] const node_options& options() const noexcept { return options_; }
 
+    /// See node_admin::set_memory_max().
+    void set_memory_max(std::size_t bytes);
+
     [[nodiscard]] raft::raft_service& groups() noexcept { return groups_; }
 
     [[nodiscard]] member_service* members() noexcept { return members_ ? &*members_ : nullptr; }
@@ -61,7 +64,7 @@ private:
     [[nodiscard]] static net::task<> run_services(net::scope& children, service_host* host);
 
     net::loop& loop_;
-    const node_options options_;
+    node_options options_;
     node_impl* core_ = nullptr;
     raft::raft_service groups_;
     std::optional<member_service> members_;

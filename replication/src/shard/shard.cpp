@@ -46,6 +46,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
     delta_.rejoin().retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
+    delta_.set_memory_check([this] { return census().is_short(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
          [this](const stored_object& object) {
@@ -202,6 +203,13 @@ void shard::members_changed() {
         return !members.hash_alike(format_catalog::name_of_type(type.name()));
     });
     gc_.members_changed();
+}
+
+void shard::set_memory_shares(const shard_options& options) {
+    delta_.set_log_limits(options.delta);
+    gc_.set_limits(options.gc);
+    census().set_limit(options.memory_max, options.objects_share);
+    work_.set();
 }
 
 net::monotonic_time shard::hurry_times() {
@@ -659,6 +667,7 @@ void shard::add_status(node_status& status) const {
     for (const type_memory& each : status.memory.types) {
         status.memory.objects_used += each.bytes;
     }
+    status.memory.auxiliary = gc_.census().auxiliary();
     status.memory.is_full = objects_.is_memory_full();
     status.delta = delta_.counters();
 }

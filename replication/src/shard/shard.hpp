@@ -138,6 +138,9 @@ public:
     /// Must be called when the member list has changed.
     void members_changed();
 
+    /// Adopts a new memory limit, and the limits that follow from it. Only for the shard of the ordinary objects.
+    void set_memory_shares(const shard_options& options);
+
     /// See ack_exchange::request_times().
     void request_times(net::monotonic_time now) { delta_.acks().request_times(now); }
 

@@ -113,6 +113,8 @@ public:
     /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
     [[nodiscard]] bool is_behind() const noexcept { return queued_bytes_ > options_.backlog_bytes_max / 4; }
 
+    void set_backlog_max(std::size_t bytes) noexcept { options_.backlog_bytes_max = bytes; }
+
     /// True while a write or a sync has been under way for more than half a second.
     [[nodiscard]] bool is_stalled() const noexcept { return is_stalled_; }
 
@@ -188,7 +190,7 @@ private:
 
     net::loop& loop_;
     const std::string folder_;
-    const journal_options options_;
+    journal_options options_;
     journal_owner owner_;
     std::function<void()> progressed_;
 

@@ -82,7 +82,21 @@ bool published_view::trim(clock::time_point now, pins announced) {
         catch_up(copies_.back());
     }
     drop_applied();
-    return copies_.size() <= 2 && retired_.empty() && log_.empty();
+    return measure(now) && copies_.size() <= 2 && retired_.empty() && log_.empty();
+}
+
+bool published_view::measure(clock::time_point now) {
+    // A type without heap_bytes() is encoded for this, so the pause keeps it to 3 % of the time.
+    constexpr int pause_per_measurement = 32;
+    if (now < measure_due_) {
+        return false;
+    }
+    const clock::time_point began = clock::now();
+    const std::size_t shown_bytes = copies_.empty() ? 0 : copies_.front().copy->bytes(copies());
+    bytes_.store(shown_bytes + (loading_ != nullptr ? loading_->bytes(1) : 0), std::memory_order_relaxed);
+    measure_due_ = now + pause_per_measurement * (clock::now() - began);
+    // The first copy is not measured before publish() has made its spare.
+    return loading_ == nullptr || !is_complete_;
 }
 
 void published_view::add_spare(clock::time_point now) {

@@ -10,6 +10,7 @@
 
 #include <phoenix/replication/view.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -45,6 +46,9 @@ public:
     /// Frees the copies and patches that were not needed for a while. Returns false if it must be called again later.
     [[nodiscard]] bool trim(clock::time_point now, pins announced);
 
+    /// The estimated size of the copies, as of a recent trim(). Any thread may call this.
+    [[nodiscard]] std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
+
 private:
     /// The number of patches so far, and of those that readers see.
     [[nodiscard]] std::uint64_t added() const noexcept { return first_ + log_.size(); }
@@ -63,6 +67,8 @@ private:
         clock::time_point used;
     };
 
+    /// Returns false if it is too early for that.
+    [[nodiscard]] bool measure(clock::time_point now);
     void add_spare(clock::time_point now);
     void catch_up(version& spare);
     void retire_oldest() noexcept;
@@ -80,6 +86,8 @@ private:
     std::deque<shared_patch> log_;
     std::uint64_t first_ = 0;
 
+    std::atomic<std::size_t> bytes_{0};
+    clock::time_point measure_due_;
     clock::duration clone_time_{};
     std::optional<clock::time_point> waiting_since_;
 };

@@ -220,6 +220,11 @@ net::task<> view_host::run() {
         co_await net::sleep_for(interval);
         set_clock();
         feeders_.remove_if([](feeder& each) { return !each.maintain(); });
+        std::size_t bytes = 0;
+        for (const feeder& each : feeders_) {
+            bytes += each.view().bytes();
+        }
+        node_access::set_view_bytes(node_, bytes);
         if (feeders_.empty()) {
             has_views_.reset();
         }

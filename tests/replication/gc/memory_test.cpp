@@ -166,6 +166,67 @@ BOOST_FIXTURE_TEST_CASE(a_full_set_can_shrink_and_a_batch_is_not_cut_short, limi
     BOOST_TEST(put("d", 0));
 }
 
+BOOST_FIXTURE_TEST_CASE(the_limit_can_change_while_the_node_runs, limited_node) {
+    constexpr std::size_t count = 100;
+    peer->admin().set_memory_max(0);
+    for (std::size_t number = 0; number < count; ++number) {
+        BOOST_TEST(put(std::to_string(number), 0));
+    }
+    peer->admin().set_memory_max(16UL << 20);
+    world.run_for(100ms);
+    BOOST_TEST(!put("more", 0));
+    BOOST_TEST(memory().objects_used / value_bytes == count);
+    BOOST_TEST(memory().batches.used <= 2UL << 20);
+
+    peer->admin().set_memory_max(32UL << 20);
+    BOOST_TEST(put("more", 0));
+    BOOST_CHECK_THROW(peer->admin().set_memory_max(1000), std::system_error);
+    BOOST_TEST(memory().limit == 32UL << 20);
+    BOOST_TEST(peer->admin().options().memory_max == 32UL << 20);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_cache_shrinks_to_a_limit_that_is_set_later, caching_nodes) {
+    for (test_node& each : nodes()) {
+        each.options.memory_max = 0;
+    }
+    settle();
+    fill(1, "cache:", 200);
+    BOOST_TEST(count(3, "cache:", 0, 200) == 200U);
+    at(2)->admin().set_memory_max(16UL << 20);
+    world.run_for(3s);
+    BOOST_TEST(count(3, "cache:", 0, 200) < entries_max + 20);
+    BOOST_TEST(count(3, "cache:", 100, 200) == 100U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_minority_counts_its_unsent_changes_and_delivers_them_before_it_catches_up,
+                        caching_nodes) {
+    settle();
+    partition({3});
+    world.run_for(10s);
+    const auto fill_up = [&](std::size_t node, const std::string& prefix) {
+        std::size_t number = 0;
+        for (; !at(node)->status().memory.is_full; world.run_for(5ms)) {
+            put(node, prefix + std::to_string(number++));
+        }
+        return number;
+    };
+    const std::size_t of_majority = fill_up(1, "one:");
+    const std::size_t of_minority = fill_up(3, "three:");
+    world.run_for(2s);
+    const memory_status full = at(3)->status().memory;
+    BOOST_TEST(full.auxiliary.unsent > of_minority * entry_bytes / 2);
+    BOOST_TEST(full.objects_used + full.auxiliary.unsent < full.objects_share + 2 * entry_bytes);
+
+    heal();
+    await([&] { return count(3, "one:", 0, 1) == 1; });
+    BOOST_TEST(at(3)->status().gc.unsent_deltas == 0U);
+    settle();
+    world.run_for(2s);
+    BOOST_TEST(count(3, "one:", 0, of_majority) == of_majority);
+    BOOST_TEST(count(1, "three:", 0, of_minority) == of_minority);
+    BOOST_TEST(at(3)->status().memory.auxiliary.total() == 0U);
+}
+
 BOOST_FIXTURE_TEST_CASE(three_writers_evict_no_more_than_one_and_other_data_takes_the_room, caching_nodes) {
     settle();
     fill(1, "kept:", 20);

@@ -189,8 +189,13 @@ public:
     /// Like the function above, but the caller owns `added`, which must outlive the node.
     void add_service(service& added);
 
-    /// The options with which the node was constructed.
+    /// The options with which the node was constructed, and its present memory limit.
     [[nodiscard]] const node_options& options() const noexcept;
+
+    /// Changes node_options::memory_max of this node, at any time. Below the present use, the node evicts caches and
+    /// refuses writes; it drops no other data. The shares in memory_status follow the limit, and smaller buffers keep
+    /// their sizes. Throws errc::invalid_options, and then changes nothing.
+    void set_memory_max(std::size_t bytes);
 
     /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
     /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node

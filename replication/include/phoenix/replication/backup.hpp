@@ -103,14 +103,17 @@ struct group_restorer {
     /// Returns a state machine in its initial state, which then receives the saved state.
     std::function<std::unique_ptr<raft::state_machine>()> make_machine;
     /// Proposes commands that bring back the content of `saved`, and counts the keys. `last` is the last log entry in
-    /// `saved`. It must leave out leases and locks, and lower no fencing number. The arguments outlive the task.
-    std::function<net::task<>(const raft::state_machine& saved, raft::log_index last,
+    /// `saved`. It must leave out leases and locks, and lower no fencing number. It may consume `saved`. The
+    /// arguments outlive the task.
+    std::function<net::task<>(raft::state_machine& saved, raft::log_index last,
                               const restore_options& options, restore_result& counts)>
         propose;
     /// True if each of the state's stream_parts() can be restored without the others. propose() is then called for
     /// each part, with a new machine that has only the snapshot() and that part. Otherwise, the whole saved state is
     /// in memory beside the group's own.
     bool has_independent_parts = false;
+    /// Optional, for such a state with raft::divisible values. Returns true if the next part continues a value of `saved`.
+    std::function<bool(const raft::state_machine& saved)> needs_next_part = {};
 };
 
 /// Lets this node restore a Raft group.

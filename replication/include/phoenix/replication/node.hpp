@@ -366,6 +366,9 @@ struct detail::node_access {
 
     [[nodiscard]] static std::shared_ptr<presence_registry> rooms(node& owner) { return owner.rooms(); }
 
+    /// Sets auxiliary_memory::views.
+    static void set_view_bytes(node& owner, std::size_t bytes) noexcept;
+
     static void set_client_handler(node& owner, const object_type& type,
                                    std::function<void(const codec::client_write&)> handler) {
         owner.set_client_handler(type, std::move(handler));

@@ -499,6 +499,26 @@ struct buffer_status {
     std::size_t used = 0;
 };
 
+/// Estimates of the memory that has no share of its own, in bytes. It takes room from the objects.
+struct auxiliary_memory {
+    /// The logs of the placed shards.
+    std::size_t shard_logs = 0;
+    /// Changes that have left a log, and are kept until the other nodes have them.
+    std::size_t unsent = 0;
+    /// The slices of large collections that are still arriving.
+    std::size_t transfers = 0;
+    /// The entries that the Raft groups keep until their next snapshots.
+    std::size_t raft_logs = 0;
+    /// The copies for views (view.hpp).
+    std::size_t views = 0;
+    /// Local fields of agents that have a deadline, but no handle.
+    std::size_t local_fields = 0;
+
+    [[nodiscard]] std::size_t total() const noexcept {
+        return shard_logs + unsent + transfers + raft_logs + views + local_fields;
+    }
+};
+
 /// How node_options::memory_max is divided. If that limit is 0, each buffer is limited only by its own option.
 struct memory_status {
     std::size_t limit = 0;
@@ -508,11 +528,12 @@ struct memory_status {
     buffer_status journal;
     /// Temporary copies of objects, made in order to drop their tombstones.
     buffer_status gc;
-    /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
+    /// The rest of the limit, less the buffer of a recording, for the objects and `auxiliary`; 0 without a limit.
     std::size_t objects_share = 0;
     /// One row for each registered type, and the sum of their bytes. Both are counted in the background.
     std::vector<type_memory> types;
     std::size_t objects_used = 0;
+    auxiliary_memory auxiliary;
     /// True while writes that may add data throw errc::memory_full, unless they can evict objects.
     bool is_full = false;
 };

@@ -20,11 +20,13 @@
 
 #include <phoenix/crdt/detail/hash_index.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
+#include <phoenix/crdt/memory.hpp>
 #include <phoenix/net/detail/fork_mark.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/store/object_patch.hpp>
 #include <phoenix/replication/result.hpp>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstddef>
@@ -74,6 +76,9 @@ struct view_copy {
     /// Like apply(), for a patch that the copy `newer` has already. The state is valid again only once this copy has
     /// repeated all patches of `newer`.
     virtual void repeat(const object_patch& patch, const view_copy& /*newer*/) { apply(patch); }
+
+    /// Estimates the memory of this many equal copies.
+    [[nodiscard]] virtual std::size_t bytes(std::size_t copies) const = 0;
 
     /// For a single object: its value, and the result of end_of().
     const void* value = nullptr;
@@ -208,6 +213,8 @@ template <class Value>
 struct plain_state {
     Value value = Value();
     bool exists = false;
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(value); }
 };
 
 template <class Value>
@@ -292,6 +299,10 @@ public:
         expose();
     }
 
+    [[nodiscard]] std::size_t bytes(std::size_t copies) const override {
+        return copies * (sizeof(*this) + crdt::heap_meter()(state_));
+    }
+
 private:
     void expose() {
         value = &value_in(state_);
@@ -367,6 +378,26 @@ public:
         } else {
             assign(patch.key, latest);
         }
+    }
+
+    [[nodiscard]] std::size_t bytes(std::size_t copies) const override {
+        // A slot of the index, and its part of the empty ones.
+        constexpr std::size_t index_bytes = 3 * sizeof(entry*);
+        const crdt::heap_meter meter;
+        const std::size_t stride = entries_.size() / meter.samples + 1;
+        std::size_t seen = 0;
+        std::size_t sum = 0;
+        std::size_t largest = 0;
+        entries_.for_each([&](const entry* each) {
+            if (seen++ % stride == 0) {
+                const std::size_t one =
+                    crdt::heap_meter::block(sizeof(entry)) + meter(each->key) + meter(each->state);
+                sum += each->is_large ? copies * one : one;
+                largest = std::max(largest, each->is_large ? copies * one : 0);
+            }
+        });
+        // As in heap_meter::extrapolate(), a single huge entry must not pass for thousands.
+        return stride * (sum - largest) + largest + copies * entries_.size() * index_bytes;
     }
 
 private:

@@ -52,7 +52,7 @@ std::unique_ptr<field_slot> kept_fields::take(std::string_view key) noexcept {
 void kept_fields::set_bytes(std::size_t bytes) noexcept {
     bytes_ = bytes;
     if (census_ != nullptr) {
-        census_->set_other_bytes(bytes);
+        census_->set_auxiliary(&auxiliary_memory::local_fields, bytes);
     }
 }
 

@@ -665,8 +665,11 @@ net::task<backup_item> item_restorer::restore_group() {
         if (!restorer.has_independent_parts) {
             first = std::vector<std::byte>();
         }
-        for (bool wants_part = true; wants_part && kind == backup_item::piece;
-             wants_part = !restorer.has_independent_parts) {
+        const auto is_incomplete = [&] {
+            return !restorer.has_independent_parts ||
+                   (restorer.needs_next_part && restorer.needs_next_part(*saved));
+        };
+        for (bool wants_part = true; wants_part && kind == backup_item::piece; wants_part = is_incomplete()) {
             const std::vector<std::byte> part = co_await in_.join_pieces();
             load(part);
             kind = co_await in_.next();

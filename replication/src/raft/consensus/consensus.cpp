@@ -19,8 +19,6 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// Limit on the size of the entries that stay in the log after a snapshot (raft_options::trailing_entries).
-constexpr std::size_t trailing_bytes_max = 16UL * 1024 * 1024;
 /// The leader keeps more entries for a follower that is catching up or receiving a snapshot, up to this size.
 constexpr std::size_t retained_bytes_max = 1024UL * 1024 * 1024;
 
@@ -384,8 +382,8 @@ void consensus::compact(net::monotonic_time now, snapshot_point point, bool keep
     const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
     log_index keep_after = log_.last();
     for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
-        const bool is_trailing =
-            log_.last().value - keep_after.value < options_.trailing_entries && bytes < trailing_bytes_max;
+        const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
+                                 bytes < options_.trailing_bytes;
         if (!is_trailing && (keep_after <= needed || bytes >= retained_bytes_max)) {
             break;
         }

@@ -104,6 +104,11 @@ public:
     /// Precondition: start() was called.
     [[nodiscard]] consensus& core() noexcept { return *core_; }
 
+    /// The size of the entries in memory.
+    [[nodiscard]] std::size_t log_bytes() const noexcept {
+        return core_ ? core_->log().cost({core_->log().base().next(), core_->log().last()}) : 0;
+    }
+
     /// Asks for a call of tick(), if the group is running.
     void wake();
 

@@ -512,6 +512,19 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
     }
     context_->cluster.tick();
     context_->links.flush(now, out);
+    if (now >= report_due_ && on_log_bytes_) {
+        report_log_bytes(now);
+    }
+}
+
+void raft_service::report_log_bytes(net::monotonic_time now) {
+    std::size_t bytes = 0;
+    for (const auto& [id, each] : groups_) {
+        bytes += each->log_bytes();
+    }
+    on_log_bytes_(bytes);
+    // The pause keeps this below 1 % of the time, however many groups there are.
+    report_due_ = net::later(now, std::chrono::microseconds(100) * std::ssize(groups_));
 }
 
 bool raft_service::delays_stop() const noexcept {

@@ -74,6 +74,11 @@ public:
     /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
     void set_scheduler(std::function<void(std::function<void()>)> defer);
 
+    /// Sets a function that gets the size of the entries that all groups have in memory, soon after it has changed.
+    void on_log_bytes(std::function<void(std::size_t)> callback) noexcept {
+        on_log_bytes_ = std::move(callback);
+    }
+
     /// Declares that the directory was separated from a cluster in which it had this disk id. The node recovers each
     /// group that still has that member, and so becomes its only voter. Call this before the node's first tick.
     void separate_from(std::uint64_t former_disk) noexcept;
@@ -134,6 +139,7 @@ private:
     void dispatch(node_id node, const codec::received_frame& frame);
     void reset_peer(node_id node);
     void announce_leaving();
+    void report_log_bytes(net::monotonic_time now);
 
     /// Waits until a group is open, or until a peer's question has made the service find data on disk.
     [[nodiscard]] net::task<> until_needed();
@@ -159,6 +165,8 @@ private:
     bool is_leaving_ = false;
     /// The number of active calls of give_up_votes().
     std::size_t giving_up_ = 0;
+    std::function<void(std::size_t)> on_log_bytes_;
+    net::monotonic_time report_due_{};
 };
 
 } // namespace phoenix::replication::raft

@@ -26,6 +26,16 @@ void batch_log::append(const crdt::replica_id& origin, logged_batch batch) {
         throw;
     }
     bytes_ += log.back().bytes;
+    enforce_limits();
+}
+
+void batch_log::set_limits(std::size_t bytes_max, std::size_t batches_max) {
+    bytes_max_ = bytes_max;
+    batches_max_ = batches_max;
+    enforce_limits();
+}
+
+void batch_log::enforce_limits() {
     while (arrivals_.size() > 1 && (bytes_ > bytes_max_ || arrivals_.size() > batches_max_)) {
         const crdt::replica_id oldest = arrivals_.front();
         logged_batch evicted = evict_oldest();

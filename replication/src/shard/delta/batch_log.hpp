@@ -1,6 +1,6 @@
 // A bounded log of all nodes' latest batches, kept for peers that lack them. Batches are kept as encoded frames, which
 // are forwarded unchanged. When the log exceeds a limit, it evicts the oldest batches, even if a peer still needs them.
-// The newest batch is never evicted. trim() evicts batches that no peer needs, even before a limit is reached.
+// The newest batch is exempt from that. trim() evicts batches that no peer needs, even before a limit is reached.
 // Not thread-safe.
 #pragma once
 
@@ -53,6 +53,9 @@ public:
         overflow_ = std::move(callback);
     }
 
+    /// Evicts batches until the log is within the new limits.
+    void set_limits(std::size_t bytes_max, std::size_t batches_max);
+
     /// Appends a batch. Its number must exceed that of every logged batch from the same origin. Gaps are allowed.
     void append(const crdt::replica_id& origin, logged_batch batch);
 
@@ -86,14 +89,14 @@ public:
     /// `is_unneeded(origin, last number)` returns true for that batch.
     template <class Predicate>
     void trim(std::size_t bytes_kept, Predicate is_unneeded) {
-        while (bytes_ > bytes_kept && arrivals_.size() > 1 &&
+        while (bytes_ > bytes_kept &&
                is_unneeded(arrivals_.front(), by_origin_.at(arrivals_.front()).front().last)) {
             evict_oldest();
         }
     }
 
     /// Erases the oldest batches of each origin, as long as `is_unneeded(origin, last number)` returns true. Unlike
-    /// trim(), this takes linear time if anything is erased, and can empty the log.
+    /// trim(), this takes linear time if anything is erased.
     void erase_prefixes(const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded);
 
     /// Erases all traces of the origins that `has` has retired.
@@ -132,6 +135,7 @@ private:
     void remember(const evicted_sample& latest);
     /// Drops every second sample of each origin, and keeps the latest.
     void thin_samples();
+    void enforce_limits();
     logged_batch evict_oldest();
     void check() const noexcept;
 

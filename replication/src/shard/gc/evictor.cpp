@@ -48,7 +48,7 @@ std::size_t evictor::own_mark() const noexcept {
 
 bool evictor::make_room() {
     const std::size_t limit = census_.memory_max();
-    if (census_.used_bytes() <= own_mark()) [[likely]] {
+    if (limit == 0 || census_.used_bytes() <= own_mark()) [[likely]] {
         return true;
     }
     const bool has_objects = size_ > 0;
@@ -69,7 +69,7 @@ net::monotonic_time evictor::serve(net::monotonic_time now, bool has_changes) {
     evicted_at_tick_ = evicted_;
     if (has_changes || is_behind_) {
         // The higher mark leaves the choice to a node whose clients write, and so probably knows what they read.
-        is_behind_ = lower_to(own_mark() + census_.memory_max() / 16);
+        is_behind_ = census_.memory_max() != 0 && lower_to(own_mark() + census_.memory_max() / 16);
     }
     return is_behind_ ? now : net::no_deadline;
 }

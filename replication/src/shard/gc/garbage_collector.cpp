@@ -153,6 +153,11 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
     return !skips_disk_;
 }
 
+void garbage_collector::set_limits(const gc_options& shares) noexcept {
+    options_.pinned_bytes_max = shares.pinned_bytes_max;
+    options_.copies_bytes_max = shares.copies_bytes_max;
+}
+
 void garbage_collector::members_changed() {
     pruner_.members_changed();
     absences_.recheck();

@@ -80,6 +80,9 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
 
+    /// Adopts the limits on pinned data and on copies from `shares`.
+    void set_limits(const gc_options& shares) noexcept;
+
     /// Must be called when the member list has changed.
     void members_changed();
 
@@ -108,7 +111,7 @@ private:
     [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
     void announce_exclusions(protocol_output& out);
 
-    const gc_options options_;
+    gc_options options_;
     object_store& objects_;
     replicator& delta_;
     ack_exchange& acks_;

@@ -51,6 +51,10 @@ memory_census::memory_census(net::loop& loop, object_store& objects, replicator&
 memory_census::~memory_census() {
     std::erase(root_->shards_, this);
     root_->tombstones_of_node_ -= tombstones_;
+    for (const auto purpose :
+         {&auxiliary_memory::shard_logs, &auxiliary_memory::unsent, &auxiliary_memory::transfers}) {
+        report(purpose, 0);
+    }
     while (!accounts_.empty()) {
         accounts_.back()->close();
     }
@@ -64,20 +68,71 @@ void memory_census::report_to(memory_census& node) {
 
 // --- The limit.
 
-void memory_census::set_other_bytes(std::size_t bytes) noexcept {
-    if (enforces_limit()) {
-        tracked_bytes_ = tracked_bytes_ + bytes - std::exchange(other_bytes_, bytes);
-        update_limit();
+void memory_census::set_auxiliary(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept {
+    auxiliary_bytes_ = auxiliary_bytes_ + bytes - std::exchange(auxiliary_.*purpose, bytes);
+    update_limit();
+}
+
+auxiliary_memory memory_census::auxiliary() const noexcept {
+    auxiliary_memory all = auxiliary_;
+    all.unsent += interval_bytes_;
+    return all;
+}
+
+inline void memory_census::report(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept {
+    if (const std::size_t before = std::exchange(reported_.*purpose, bytes); bytes != before) {
+        root_->set_auxiliary(purpose, root_->auxiliary_.*purpose + bytes - before);
     }
 }
 
+inline void memory_census::report_shard() {
+    root_->tombstones_of_node_ -= std::exchange(tombstones_, objects_.table().removed());
+    root_->tombstones_of_node_ += tombstones_;
+    const unsent_changes& unsent = delta_.rejoin().unsent();
+    // The log of the ordinary objects has a share of its own.
+    report(&auxiliary_memory::shard_logs, root_ != this ? delta_.log().bytes() : 0);
+    report(&auxiliary_memory::unsent, unsent.unjoined_bytes());
+    report(&auxiliary_memory::transfers, objects_.staged_bytes());
+    if (!unsent.intervals().empty() || !intervals_.empty()) [[unlikely]] {
+        count_intervals();
+    }
+}
+
+void memory_census::count_intervals() {
+    const std::vector<delta_interval>& present = delta_.rejoin().unsent().intervals();
+    intervals_.remove_if([&](const counted_interval& each) {
+        return std::ranges::find(present, each.deltas, &delta_interval::deltas) == present.end();
+    });
+    for (const delta_interval& each : present) {
+        if (std::ranges::find(intervals_, each.deltas, &counted_interval::deltas) == intervals_.end()) {
+            intervals_.emplace_back(*root_, each.deltas);
+        }
+    }
+}
+
+void memory_census::set_limit(std::size_t memory_max, std::size_t objects_share) {
+    const bool had_limit = memory_max_ != 0;
+    memory_max_ = memory_max;
+    objects_share_ = objects_share;
+    if (had_limit != (memory_max != 0)) {
+        restart_accounts();
+    }
+    update_limit();
+    changes_seen_ = objects_.changes() - 1; // makes evict() look at the new limit
+}
+
 void memory_census::set_gauge(std::function<std::size_t()> gauge) {
-    set_other_bytes(0);
     gauge_ = std::move(gauge);
+    restart_accounts();
+}
+
+void memory_census::restart_accounts() {
     for (account* const each : accounts_) {
         each->clear();
         each->observe();
     }
+    pass_ = {};
+    pass_due_ = {};
 }
 
 std::size_t memory_census::used_bytes() const {
@@ -85,11 +140,13 @@ std::size_t memory_census::used_bytes() const {
         return root_->gauge_();
     }
     const std::size_t queue_bytes = root_->evictor_ != nullptr ? root_->evictor_->bytes() : 0;
-    return root_->tracked_bytes_ + queue_bytes + memory_max_ - root_->objects_share_;
+    return root_->tracked_bytes_ + root_->auxiliary_bytes_ + queue_bytes + memory_max() -
+           root_->objects_share_;
 }
 
 void memory_census::update_limit() noexcept {
-    const std::size_t exceeded = tracked_bytes_ > objects_share_ ? objects_share_ : 0;
+    const bool is_full = tracked_bytes_ + auxiliary_bytes_ > objects_share_ && enforces_limit();
+    const std::size_t exceeded = is_full ? objects_share_ : 0;
     if (std::exchange(exceeded_share_, exceeded) != exceeded) {
         for (const account* const each : accounts_) {
             each->objects_.set_exceeded_share(exceeded);
@@ -100,12 +157,12 @@ void memory_census::update_limit() noexcept {
 // --- Pressure.
 
 bool memory_census::is_short() const {
-    return memory_max_ != 0 && used_bytes() > memory_max_ / 4 * 3;
+    return memory_max() != 0 && used_bytes() > memory_max() / 4 * 3;
 }
 
 bool memory_census::needs_collection() const {
     // A full cache is always short of memory, and each barrier makes all members sync their disks.
-    return tombstone_bytes() > memory_max_ / 128 && is_short();
+    return tombstone_bytes() > memory_max() / 128 && is_short();
 }
 
 net::nanoseconds memory_census::hurried_pause() const noexcept {
@@ -116,7 +173,8 @@ net::nanoseconds memory_census::hurried_pause() const noexcept {
 // --- Eviction.
 
 void memory_census::mark_cache(bool is_whole_shard) {
-    if (memory_max_ == 0 || (!is_whole_shard && options_.cache_prefixes.empty())) {
+    // A node without a limit keeps the order too, since it may get one later.
+    if (!is_whole_shard && options_.cache_prefixes.empty()) {
         return;
     }
     if (root_->evictor_ == nullptr) {
@@ -152,8 +210,8 @@ std::uint64_t memory_census::evicted() const noexcept {
 
 // --- Accounts.
 
-memory_census::account::account(memory_census& census, object_store& objects)
-    : census_(&census), objects_(objects) {
+memory_census::account::account(memory_census& census, object_store& objects, bool is_unsent)
+    : census_(&census), objects_(objects), is_unsent_(is_unsent) {
     objects_.set_exceeded_share(census.exceeded_share_);
     try {
         observe();
@@ -276,13 +334,19 @@ net::monotonic_time memory_census::due() const noexcept {
     if (pass_.is_running || tracked_bytes_ > recount_bytes_) {
         return pass_.is_running ? net::monotonic_time() : std::min(recount_due_, pass_due_);
     }
+    // With a gauge, passes only feed the status. They are rare, unless that is far off.
+    if (gauge_ && memory_max_ != 0) {
+        const std::size_t used = gauge_();
+        if (std::max(used, counted_gauge_) - std::min(used, counted_gauge_) > memory_max_ / 32) {
+            return std::min(gauge_pass_due_, pass_due_);
+        }
+    }
     const bool is_needed = revision() != counted_ || pinned_.is_counted || objects_.is_memory_full();
     return is_needed ? pass_due_ : idle_pass_due_;
 }
 
 net::monotonic_time memory_census::serve(net::monotonic_time now) {
-    root_->tombstones_of_node_ -= std::exchange(tombstones_, objects_.table().removed());
-    root_->tombstones_of_node_ += tombstones_;
+    report_shard();
     if (const net::monotonic_time next = due(); now < next) [[likely]] {
         return next;
     }
@@ -318,9 +382,13 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
 
 std::size_t memory_census::count(account& owner, const stored_object& object, std::uint64_t cluster_time) {
     const std::size_t bytes = owner.measure(object);
-    type_total& total = pass_.types[object.type().id()];
-    ++total.objects;
-    total.bytes += bytes;
+    if (owner.is_unsent_) {
+        pass_.unsent_bytes += bytes;
+    } else {
+        type_total& total = pass_.types[object.type().id()];
+        ++total.objects;
+        total.bytes += bytes;
+    }
     if (enforces_limit()) {
         owner.record(object.index(), bytes);
     }
@@ -360,10 +428,13 @@ void memory_census::end_pass(net::monotonic_time now) {
     const net::nanoseconds pause =
         (pinned_.is_counted || enforces_limit() ? pause_per_pass : pause_per_status_pass) * ended.duration;
     types_ = std::move(ended.types);
+    interval_bytes_ = ended.unsent_bytes;
+    counted_gauge_ = gauge_ ? gauge_() : 0;
+    gauge_pass_due_ = net::later(now, std::max(options_.interval, pause_per_pass * ended.duration));
     pass_due_ = net::later(now, ended.is_full ? options_.interval : std::max(options_.interval, pause));
     idle_pass_due_ = types_.empty() ? net::no_deadline : net::later(pass_due_, options_.search_interval);
     recount_due_ = net::later(now, 2 * ended.duration);
-    const std::size_t room = objects_share_ - std::min(objects_share_, tracked_bytes_);
+    const std::size_t room = objects_share_ - std::min(objects_share_, tracked_bytes_ + auxiliary_bytes_);
     recount_bytes_ = tracked_bytes_ + std::max(room / 2, objects_share_ / 32);
     if (!pinned_.is_counted) {
         return;

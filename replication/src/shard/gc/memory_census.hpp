@@ -23,6 +23,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -58,7 +59,8 @@ public:
     /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
     class account final : private change_observer, private erasure_observer {
     public:
-        account(memory_census& census, object_store& objects);
+        /// The store of a delta_interval counts as auxiliary_memory::unsent instead of under its types.
+        account(memory_census& census, object_store& objects, bool is_unsent = false);
         account(const account&) = delete;
         account& operator=(const account&) = delete;
 
@@ -89,6 +91,7 @@ public:
         /// Null after close().
         memory_census* census_;
         object_store& objects_;
+        const bool is_unsent_;
         /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
         sparse_array<std::uint32_t> sizes_;
         std::size_t bytes_ = 0;
@@ -112,8 +115,13 @@ public:
     /// Returns the results of the last pass, for each registered type.
     [[nodiscard]] std::vector<type_memory> types() const;
 
-    /// Sets the size of the data outside the stores that counts towards the objects' share.
-    void set_other_bytes(std::size_t bytes) noexcept;
+    /// Sets a figure that the census cannot measure by itself. Only for the census of the node.
+    void set_auxiliary(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept;
+
+    [[nodiscard]] auxiliary_memory auxiliary() const noexcept;
+
+    /// Replaces the constructor's arguments. Only for the census of the node.
+    void set_limit(std::size_t memory_max, std::size_t objects_share);
 
     /// See unstable::set_memory_gauge().
     void set_gauge(std::function<std::size_t()> gauge);
@@ -121,7 +129,7 @@ public:
     [[nodiscard]] bool has_gauge() const noexcept { return root_->gauge_ != nullptr; }
 
     /// 0 if the node has no memory limit.
-    [[nodiscard]] std::size_t memory_max() const noexcept { return memory_max_; }
+    [[nodiscard]] std::size_t memory_max() const noexcept { return root_->memory_max_; }
 
     /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
     /// Precondition: the node has a memory limit.
@@ -133,7 +141,7 @@ public:
     [[nodiscard]] bool is_short() const;
 
     /// The value of used_bytes() above which memory is critical.
-    [[nodiscard]] std::size_t critical_bytes() const noexcept { return memory_max_ / 8 * 7; }
+    [[nodiscard]] std::size_t critical_bytes() const noexcept { return memory_max() / 8 * 7; }
 
     /// The estimated size of the removed objects, as of each shard's last serve().
     [[nodiscard]] std::size_t tombstone_bytes() const noexcept {
@@ -204,6 +212,7 @@ private:
         std::size_t expired_bytes = 0;
         std::size_t garbage_bytes = 0;
         std::size_t live_bytes = 0;
+        std::size_t unsent_bytes = 0;
         net::nanoseconds duration{0};
         type_totals types;
     };
@@ -216,8 +225,23 @@ private:
         net::monotonic_time full_pass_due = net::no_deadline;
     };
 
+    struct counted_interval {
+        counted_interval(memory_census& node, std::shared_ptr<object_store> store)
+            : deltas(std::move(store)), entry(node, *deltas, true) {}
+
+        const std::shared_ptr<object_store> deltas;
+        account entry;
+    };
+
     [[nodiscard]] bool enforces_limit() const noexcept { return objects_share_ != 0 && !has_gauge(); }
 
+    /// Tells the census of the node about the memory that this shard has beside its objects.
+    void report_shard();
+    void report(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept;
+    /// Gives each delta_interval an account.
+    void count_intervals();
+    /// Forgets all sizes, and begins a pass. Must be called when enforces_limit() may have changed.
+    void restart_accounts();
     /// Tells all stores whether the memory is full.
     void update_limit() noexcept;
     /// Returns a value that differs after nearly all changes of the objects' sizes.
@@ -233,8 +257,8 @@ private:
     object_store& objects_;
     replicator& delta_;
     const gc_options& options_;
-    const std::size_t memory_max_;
-    const std::size_t objects_share_;
+    std::size_t memory_max_;
+    std::size_t objects_share_;
     std::function<std::size_t()> gauge_;
     pass pass_;
     /// The revision at the beginning of the last pass.
@@ -245,12 +269,20 @@ private:
     net::monotonic_time recount_due_{};
     /// An object is often larger just after a change than later. So it is measured again before writes are refused.
     std::size_t recount_bytes_ = 0;
+    /// The gauge at the end of the last pass, and the earliest time for the next pass once it has moved far from there.
+    std::size_t counted_gauge_ = 0;
+    net::monotonic_time gauge_pass_due_{};
     /// The results of the last pass.
     type_totals types_;
+    std::size_t interval_bytes_ = 0;
     pinned_data pinned_;
-    /// The sum of the sizes in all accounts and of `other_bytes_`, in bytes.
+    /// The sum of the sizes in all accounts, in bytes.
     std::size_t tracked_bytes_ = 0;
-    std::size_t other_bytes_ = 0;
+    /// The figures of the whole node, without the intervals, which have accounts. Only its own census has them.
+    auxiliary_memory auxiliary_;
+    std::size_t auxiliary_bytes_ = 0;
+    /// This shard's part of those figures.
+    auxiliary_memory reported_;
     /// track() skips large objects before this time.
     net::monotonic_time tracking_due_{};
     /// The last argument of object_store::set_exceeded_share().
@@ -271,6 +303,7 @@ private:
     /// The census of the node, which may be this one, and the account there.
     memory_census* root_ = this;
     std::optional<account> at_root_;
+    std::list<counted_interval> intervals_;
     /// This census, and those that report to it.
     std::vector<const memory_census*> shards_{this};
     /// Declared last, since its constructor uses the other members.

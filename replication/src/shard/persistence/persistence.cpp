@@ -220,8 +220,10 @@ void persistence::append_members_if_changed() {
 
 void persistence::append_held_if_due() {
     const delta_options& limits = delta_.options();
+    // A recovery keeps the batches after the last such record in memory, for all placed shards at once.
+    const std::size_t divisor = members_.list().is_cluster() ? 8 : 32;
     if (batches_since_held_ <= limits.buffer_batches_max / 8 &&
-        bytes_since_held_ <= std::min(limits.buffer_bytes_max, limits.window_bytes) / 8) {
+        bytes_since_held_ <= std::min(limits.buffer_bytes_max, limits.window_bytes) / divisor) {
         return;
     }
     batches_since_held_ = bytes_since_held_ = 0;

@@ -210,9 +210,7 @@ void recovery::restore(restored_copy& copy, const record& found) {
                                  });
         copy.delta.set_observer(observer);
     } else if (found.kind == held_record) {
-        copy.delta.rejoin().unsent().restore_held(
-            from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
-        copy.delta.rejoin().unsent().trim();
+        copy.delta.restore_held(from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
     } else if (found.kind == members_record) {
         const auto page = codec::decode<codec::members>(frames.front(), any_limits());
         if (!page.formats.empty()) {

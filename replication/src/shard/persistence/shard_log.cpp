@@ -396,6 +396,13 @@ net::task<> shard_log::write_files() {
     }
 }
 
+void shard_log::set_backlog_max(std::size_t bytes) noexcept {
+    options_.journal.backlog_bytes_max = bytes;
+    if (journal_) {
+        journal_->set_backlog_max(bytes);
+    }
+}
+
 net::task<> shard_log::write_next() {
     if (overdue_before_ > first_needed()) {
         co_await carry_forward();

@@ -102,6 +102,9 @@ public:
         return journal_ ? journal_->backlog_bytes() : 0;
     }
 
+    /// Changes journal_options::backlog_bytes_max.
+    void set_backlog_max(std::size_t bytes) noexcept;
+
     [[nodiscard]] durability_status status() const;
     /// Returns the number of objects in all shards.
     [[nodiscard]] std::size_t objects() const noexcept;
@@ -186,7 +189,7 @@ private:
     clock_exchange& clocks_;
     const std::uint64_t cluster_;
     const std::string directory_;
-    const durability_options options_;
+    durability_options options_;
     bool accepts_any_cluster_ = false;
     std::optional<net::file> lock_;
     std::optional<journal> journal_;

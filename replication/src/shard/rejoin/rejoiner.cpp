@@ -37,6 +37,24 @@ void rejoiner::link_down(link_id link) {
     }
     // The vector of an absent peer is about to be dropped (peer_table::retire).
     unsent_.update_held();
+    postponed_.reset();
+}
+
+net::monotonic_time rejoiner::postpone_transfer(net::monotonic_time now) {
+    // A loading node would take the delay for a stall of its peer.
+    if (unsent_.intervals().empty() || context_.acks.phase() != codec::node_phase::open ||
+        !host_.is_memory_short()) {
+        return now;
+    }
+    if (!postponed_) {
+        postponed_ = postponement{now, now};
+    } else if (host_.is_sending_transfer()) {
+        postponed_->active = now;
+    }
+    // The peer may be waiting for the same reason, and steady writes may cause one transfer after another.
+    const net::nanoseconds stall_max = context_.options.stall_max;
+    return std::min(net::later(postponed_->active, stall_max / 10),
+                    net::later(postponed_->since, 6 * stall_max));
 }
 
 // --- Changes without batches.

@@ -39,6 +39,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -49,6 +50,8 @@ public:
     virtual ~rejoin_host() = default;
 
     [[nodiscard]] virtual bool is_receiving_transfer() const noexcept = 0;
+    [[nodiscard]] virtual bool is_sending_transfer() const noexcept = 0;
+    [[nodiscard]] virtual bool is_memory_short() const = 0;
     /// True if further batches of this node would have to wait in the log.
     [[nodiscard]] virtual bool has_backlog() const = 0;
     /// True if a linked peer lacks some of these batches. Peers that need a state transfer do not count.
@@ -67,8 +70,13 @@ public:
     /// Must be called before ack_exchange::link_down().
     void link_down(link_id link);
 
+    /// Returns the earliest time at which this node should request a transfer that a peer offers. While memory is short,
+    /// it first delivers its unsent changes, so that the objects of the other side can take their room.
+    [[nodiscard]] net::monotonic_time postpone_transfer(net::monotonic_time now);
+
     /// Must be called before the first object of a transfer is joined.
     void transfer_requested(const peer_link& from) {
+        postponed_.reset();
         sources_.add_transfer(marks_.with_marks_of(from.id, from.has), joined());
     }
 
@@ -145,6 +153,12 @@ private:
     /// True while some uncovered objects wait until the peers have acknowledged the ones before them.
     [[nodiscard]] bool is_publishing() const;
 
+    struct postponement {
+        net::monotonic_time since;
+        /// The last time at which this node was seen sending a transfer, or else `since`.
+        net::monotonic_time active;
+    };
+
     delta_context& context_;
     batch_builder& own_;
     rejoin_host& host_;
@@ -156,6 +170,7 @@ private:
     retired_origins retired_;
     /// The number of changes of the member list at the last serve().
     std::uint64_t members_seen_ = 0;
+    std::optional<postponement> postponed_;
     bool is_stale_ = false;
 };
 

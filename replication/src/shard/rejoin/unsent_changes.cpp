@@ -93,6 +93,7 @@ void unsent_changes::join(const crdt::replica_id& origin, const logged_batch& ba
     joiner.join(batch);
     interval.last = batch.last;
     interval.batch_bytes += batch.bytes;
+    interval.deltas->pack(batch.arrived);
 }
 
 void unsent_changes::split_after(const batch_vector& batches) {

@@ -62,6 +62,11 @@ public:
     /// The total size of the batches whose changes are kept. Joined deltas can be much smaller.
     [[nodiscard]] std::size_t bytes() const noexcept;
 
+    /// The size of the batches that are kept as they are.
+    [[nodiscard]] std::size_t unjoined_bytes() const noexcept { return batches_.bytes(); }
+
+    [[nodiscard]] const std::vector<delta_interval>& intervals() const noexcept { return intervals_; }
+
     /// Keeps the changes of an evicted batch, unless held_by_survivors() covers it.
     void add(const crdt::replica_id& origin, logged_batch batch) noexcept;
 

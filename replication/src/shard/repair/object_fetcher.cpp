@@ -210,8 +210,8 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
     for (std::size_t offset = 0; offset < slices.size();) {
         co_await host_.pause();
         const crdt::reclaimer::scope deferring(objects_.reclaimer());
-        assembly->add(objects_, read_slice(slices, offset));
-        result.is_repaired = offset == slices.size() && assembly->finish(objects_).has_value();
+        assembly->add(read_slice(slices, offset));
+        result.is_repaired = offset == slices.size() && assembly->finish().has_value();
     }
     // The local copy may hold only tombstones, and the peer, which does not search, would never get them.
     result.needs_offer = wanted.why == purpose::exchange && is_known;

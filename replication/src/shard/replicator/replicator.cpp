@@ -323,6 +323,13 @@ void replicator::trim_log(net::monotonic_time now) {
     });
 }
 
+void replicator::set_log_limits(const delta_options& shares) {
+    options_.buffer_bytes_max = shares.buffer_bytes_max;
+    options_.buffer_batches_max = shares.buffer_batches_max;
+    options_.buffer_bytes_kept = shares.buffer_bytes_kept;
+    joined_.log.set_limits(options_.buffer_bytes_max, options_.buffer_batches_max);
+}
+
 void replicator::serve_large_values(net::monotonic_time now) {
     if (objects_.reclaimer().free_some()) {
         wake_at(now);
@@ -456,9 +463,8 @@ delta_counters replicator::counters() const noexcept {
     return all;
 }
 
-bool replicator::is_transferring() const noexcept {
-    return incoming_.is_active() ||
-           std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
+bool replicator::is_sending_transfer() const noexcept {
+    return std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
 }
 
 bool replicator::has_skipped_changes() const {
@@ -517,6 +523,17 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
         batch_vector whole;
         whole.advance(origin, head.last);
         rejoin_.restore_leftovers(now, changed, whole);
+    }
+}
+
+void replicator::restore_held(const batch_vector& held) {
+    rejoin_.unsent().restore_held(held);
+    rejoin_.unsent().trim();
+    // As in trim_log(). Otherwise, the recovery would fill the logs of all placed shards at once.
+    if (!members().is_cluster() && objects_.skipped_types().empty()) {
+        joined_.log.trim(
+            options_.buffer_bytes_kept,
+            [&](const crdt::replica_id& origin, std::uint64_t number) { return held.at(origin) >= number; });
     }
 }
 

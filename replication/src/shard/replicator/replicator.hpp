@@ -135,6 +135,14 @@ public:
         incoming_.request_full_sync(node, std::move(callback));
     }
 
+    // --- Memory.
+
+    /// Adopts the limits of the log from `shares`.
+    void set_log_limits(const delta_options& shares);
+
+    /// Sets a function that returns true while the node is short of memory.
+    void set_memory_check(std::function<bool()> is_short) noexcept { is_memory_short_ = std::move(is_short); }
+
     // --- Rare cases.
 
     [[nodiscard]] rejoiner& rejoin() noexcept { return rejoin_; }
@@ -157,6 +165,9 @@ public:
     /// For the last two arguments, see logged_batch and batch_joiner.
     void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames, bool is_stamp_refused,
                        std::function<bool(std::uint64_t)> was_unchecked);
+
+    /// Restores a result of unsent_changes::update_held(), and drops the batches that it makes unnecessary.
+    void restore_held(const batch_vector& held);
 
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
     /// object_store::changes() and joined() had before the first batch was restored. If a peer has the batches in
@@ -215,7 +226,9 @@ public:
     [[nodiscard]] bool is_receiving_transfer() const noexcept override { return incoming_.is_active(); }
 
     /// True while this node sends or receives a state transfer.
-    [[nodiscard]] bool is_transferring() const noexcept;
+    [[nodiscard]] bool is_transferring() const noexcept {
+        return incoming_.is_active() || is_sending_transfer();
+    }
 
     /// True if this node has skipped changes of a type that it knows. Some batches may then count as joined although
     /// their changes were not applied.
@@ -240,6 +253,9 @@ private:
 
     [[nodiscard]] bool has_backlog() const override { return own_in_flight() == in_flight::backlog; }
 
+    [[nodiscard]] bool is_memory_short() const override { return is_memory_short_ && is_memory_short_(); }
+
+    [[nodiscard]] bool is_sending_transfer() const noexcept override;
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
     [[nodiscard]] in_flight own_in_flight() const;
     template <class Visit>
@@ -262,6 +278,7 @@ private:
     source_selector sources_{context_};
     rejoiner rejoin_{context_, own_, sources_, *this};
     incoming_transfer incoming_{context_, rejoin_};
+    std::function<bool()> is_memory_short_;
     transfer_progress interrupted_;
     std::map<link_id, link_state> links_;
     /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.

@@ -361,19 +361,24 @@ bool object_store::stage(unpacked_object& copy, std::uint64_t id, const crdt::by
 }
 
 std::optional<std::size_t> object_store::join_staged(std::uint64_t id,
-                                                     std::unique_ptr<unpacked_object> copy) {
+                                                     std::vector<std::unique_ptr<unpacked_object>> parts) {
     const crdt::reclaimer::scope deferring(reclaimer_);
     // The parameter would outlive that scope.
-    const std::unique_ptr<unpacked_object> staged = std::move(copy);
-    note_version(staged->type(), id);
-    stored_object* const found = objects_.find(staged->type(), staged->key());
+    std::vector<std::unique_ptr<unpacked_object>> staged = std::move(parts);
+    const object_type& type = staged.front()->type();
+    const std::string key(staged.front()->key());
+    note_version(type, id);
     return notify_elsewhere(
-        change_from_bytes(found, staged->type(), staged->key(), [&](unpacked_object& object) {
-            if (object.contains(*staged)) {
-                return false;
+        change_from_bytes(objects_.find(type, key), type, key, [&](unpacked_object& object) {
+            bool has_changed = false;
+            object_delta* effect = nullptr;
+            for (std::unique_ptr<unpacked_object>& each : staged) {
+                if (const std::unique_ptr<unpacked_object> part = std::move(each); !object.contains(*part)) {
+                    effect = std::exchange(has_changed, true) ? effect : delta_of(object);
+                    object.absorb(*part, effect);
+                }
             }
-            object.absorb(*staged, delta_of(object));
-            return true;
+            return has_changed;
         }));
 }
 

@@ -167,7 +167,8 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     }
     if (complete != nullptr) {
         incomplete_due_ = net::no_deadline;
-        return request_from(now, *complete);
+        const net::monotonic_time due = rejoin_.postpone_transfer(now);
+        return due > now ? due : request_from(now, *complete);
     }
     if (incomplete == nullptr) {
         incomplete_due_ = net::no_deadline;

@@ -92,17 +92,17 @@ std::optional<std::size_t> transfer_target::join_parts(object_store& objects, co
         if (!last.has_more_slices) {
             return objects.join_state(parts.type(), parts.key(), parts.whole());
         }
-        sliced_ = sliced_object{parts.type(), std::string(parts.key()), {objects, parts.type(), parts.key()}};
+        sliced_ = std::make_unique<slice_assembly>(objects, parts.type(), parts.key());
+        next_slice_ = 0;
     }
-    if (!sliced_ || sliced_->type != parts.type() || sliced_->key != parts.key() ||
-        sliced_->next_slice != last.slice) {
+    if (!sliced_ || !sliced_->is_for(parts.type(), parts.key()) || next_slice_ != last.slice) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected consecutive slices, found slice {} out of order", last.slice));
     }
     const crdt::reclaimer::scope deferring(objects.reclaimer());
-    sliced_->slices.add(objects, parts.whole());
-    ++sliced_->next_slice;
-    return last.has_more_slices ? std::nullopt : std::exchange(sliced_, std::nullopt)->slices.finish(objects);
+    sliced_->add(parts.whole());
+    ++next_slice_;
+    return last.has_more_slices ? std::nullopt : std::exchange(sliced_, nullptr)->finish();
 }
 
 void transfer_target::drop_slices(object_store& objects) noexcept {

@@ -17,6 +17,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -73,13 +74,6 @@ public:
     std::uint64_t bytes = 0;
 
 private:
-    struct sliced_object {
-        std::uint64_t type;
-        std::string key;
-        slice_assembly slices;
-        std::uint64_t next_slice = 0;
-    };
-
     void expect_begun() const;
     void expect_next(std::uint64_t sequence) const;
     /// Calls `join`, which returns the index of the object if it has changed. Errors name the type and the key.
@@ -104,7 +98,8 @@ private:
     /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;
     std::uint64_t further_slices_ = 0;
-    std::optional<sliced_object> sliced_;
+    std::unique_ptr<slice_assembly> sliced_;
+    std::uint64_t next_slice_ = 0;
     std::uint64_t objects_expected_ = 0;
 };
 

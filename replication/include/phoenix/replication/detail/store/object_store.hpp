@@ -154,8 +154,13 @@ public:
     bool stage(unpacked_object& copy, std::uint64_t type, const crdt::byte_source& slice,
                const stored_object* known = nullptr) const;
 
-    /// Like join_state(), for an object that stage() has filled with slices in the version with the id `type`.
-    std::optional<std::size_t> join_staged(std::uint64_t type, std::unique_ptr<unpacked_object> copy);
+    /// Like join_state(), for parts of one object that stage() has filled with slices in the version with the id `type`.
+    /// They form one change, and each is freed once it is joined. Precondition: there is a part.
+    std::optional<std::size_t> join_staged(std::uint64_t type,
+                                           std::vector<std::unique_ptr<unpacked_object>> parts);
+
+    /// The size of the parts that wait for join_staged(). Their owners keep it up to date.
+    [[nodiscard]] std::size_t& staged_bytes() noexcept { return staged_bytes_; }
 
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
@@ -638,6 +643,7 @@ private:
     std::vector<const object_type*> mixed_types_;
     undo_logs undo_;
     crdt::reclaimer reclaimer_;
+    std::size_t staged_bytes_ = 0;
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     std::uint64_t last_removal_ = 0;

@@ -1,0 +1,48 @@
+#!/usr/bin/env python3
+"""ccache stores a whole build in a cache of three peers that is much too small for it, and gets no error.
+
+  compiler_cache.py PHOENIX_PEER [--rounds N] [--seed N] [--limit MIB] [--build COMMAND]
+
+By default, it builds Phoenix in a temporary folder, which takes as long as any cold build. Then it compiles a small file
+twice, and expects a hit. The shell runs COMMAND with ccache's settings in its environment.
+"""
+
+import os
+import subprocess
+
+import judge
+from full_memory import info
+from judge import expect, say
+from peers.processes import HOST, ROOT, Cluster
+
+
+def main(given, _):
+    ccache = judge.tool("ccache", "ccache")
+    with Cluster(given.program) as cluster:
+        peers = cluster.mesh(["auto"] * 3, options=("--memory-max", f"{given.limit}MiB", "--cache-prefix", "ccache:"))
+        folder = cluster.folder
+        settings = os.environ | {"CCACHE_DIR": str(folder / "ccache"), "CCACHE_REMOTE_ONLY": "true",
+                                 "CCACHE_REMOTE_STORAGE": f"redis://{HOST}:{peers[0].port}|connect-timeout=10000"}
+        shell = lambda command: subprocess.run(command, shell=True, check=True, cwd=ROOT, env=settings)
+        shell(given.build or f"cmake --preset release -B {folder}/build && cmake --build {folder}/build")
+        (folder / "last.c").write_text("int last(void) { return 1; }\n")
+        for _ in range(2):
+            shell(f"ccache cc -c {folder}/last.c -o {folder}/last.o")
+        printed = subprocess.run([ccache, "--print-stats"], env=settings, capture_output=True, text=True, check=True)
+        counts = {name: int(count) for name, count in map(str.split, printed.stdout.splitlines())}
+        failures = counts["remote_storage_error"] + counts["remote_storage_timeout"]
+        evicted = sum(int(info(peer, "evicted_keys")) for peer in peers)
+        stored = int(info(peers[0], "total_net_input_bytes")) >> 20
+        say(f"{counts['cache_miss']} compilations, {stored} MiB stored in {given.limit}, {evicted} evictions, "
+            f"{counts['remote_storage_hit']} hits, {failures} errors")
+        expect(failures == 0 and info(peers[0], "total_error_replies") == "0", "expected no errors")
+        expect(evicted > 0 and counts["remote_storage_hit"] > 0, "expected evictions, and a hit")
+
+
+def add_options(parser):
+    parser.add_argument("--limit", type=int, default=32, metavar="MIB", help="the limit of each peer (default: 32)")
+    parser.add_argument("--build", metavar="COMMAND", help="run this instead of the build")
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, rounds=1, short_rounds=1, add_options=add_options)
