@@ -86,8 +86,11 @@ std::size_t evictor::measure() const {
     // Writes, evictions and collections all unpack their objects, which makes a small one several times as large. Its
     // eviction also frees little until the tombstone is collected. Evicting for either would empty the cache.
     const std::size_t passing = unpacked_bytes() + (are_objects_small_ ? census_.tombstone_bytes() : 0);
+    // Kept batches shrink with the next acks, too. They are larger at the receivers, which would evict in the writer's
+    // place. A gauge leaves no room for them above the mark, since it also counts requests and replies.
+    const std::size_t batches = census_.has_gauge() ? 0 : census_.kept_batch_bytes();
     const std::size_t used = census_.used_bytes();
-    return used - std::min(used, passing);
+    return used - std::min(used, passing + batches);
 }
 
 bool evictor::lower_to(std::size_t mark) {

@@ -120,6 +120,11 @@ public:
 
     [[nodiscard]] auxiliary_memory auxiliary() const noexcept;
 
+    /// The part of auxiliary() that consists of whole batches.
+    [[nodiscard]] std::size_t kept_batch_bytes() const noexcept {
+        return auxiliary_.shard_logs + auxiliary_.unsent;
+    }
+
     /// Replaces the constructor's arguments. Only for the census of the node.
     void set_limit(std::size_t memory_max, std::size_t objects_share);
 
