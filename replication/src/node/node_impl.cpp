@@ -1155,10 +1155,6 @@ node_options with_memory_shares(node_options options) {
         lower(options.tuning.durability.journal.backlog_bytes_max, 8);
         lower(options.tuning.recording_buffer_bytes_max, 8);
         lower(options.tuning.gc.copies_bytes_max, 64);
-        // A Raft log keeps its entries in memory until a snapshot, even if their keys were removed.
-        std::uint64_t& raft_log_bytes = options.tuning.raft.snapshot_after_bytes;
-        raft_log_bytes = std::min<std::uint64_t>(raft_log_bytes, options.memory_max / 16);
-        lower(options.tuning.raft_group.trailing_bytes, 16);
         if (options.gc.pinned_bytes_max == 0) {
             options.gc.pinned_bytes_max = options.memory_max / 4;
         }

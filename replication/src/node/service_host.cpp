@@ -22,7 +22,7 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
-    raft::service_settings settings{service_options_of(with_memory_shares(options)), options.bootstrap_expect,
+    raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
                                     options.bootstrap_delay};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
     if (settings.directory.empty() && !options.directory.empty()) {
@@ -52,6 +52,7 @@ service_host::~service_host() {
 void service_host::set_memory_max(std::size_t bytes) {
     validate_memory_max(bytes);
     options_.memory_max = bytes;
+    groups_.set_memory_max(bytes);
     core_->set_memory_shares(with_memory_shares(options_));
 }
 
@@ -59,6 +60,7 @@ void service_host::attach(node_impl& core) {
     core_ = &core;
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
+    groups_.set_memory_max(options_.memory_max);
     groups_.on_log_bytes(
         std::bind_front(&memory_census::set_auxiliary, &core.data().census(), &auxiliary_memory::raft_logs));
     add(groups_);

@@ -57,10 +57,10 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
         durable_.set_own(&disk_->durable());
         // Changes wait for other disks only within the shard's share of the bound, or one full disk would fill the logs of
         // all shards.
-        const std::size_t bound = options.gc.pinned_bytes_max;
-        const std::size_t share = std::max(bound / std::max(options.id.shards, 1U), unsynced_share_min);
         delta_.rejoin().unsent().await_disks(
-            [this, bound, share](node_id node, const crdt::replica_id& origin) {
+            [this, shards = std::max(options.id.shards, 1U)](node_id node, const crdt::replica_id& origin) {
+                const std::size_t bound = absences().pinned_bytes_max();
+                const std::size_t share = std::max(bound / shards, unsynced_share_min);
                 return bound != 0 && delta_.log().bytes() + delta_.rejoin().unsent().bytes() > share
                            ? std::numeric_limits<std::uint64_t>::max()
                            : durable_.last_durable_at(node, origin);

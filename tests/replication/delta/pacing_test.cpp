@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(batches_that_all_members_have_are_evicted_early) {
     fill(bench, 0, 20);
     bench.settle();
     for (std::size_t node = 0; node < 3; ++node) {
-        BOOST_TEST(bench.machine(node).log().batches() == 1U);
+        BOOST_TEST(bench.machine(node).log().batches() == 0U);
     }
 }
 

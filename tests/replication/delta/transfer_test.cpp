@@ -184,9 +184,9 @@ BOOST_AUTO_TEST_CASE(gathered_slices_are_moved_into_a_small_copy_and_omit_the_en
         theirs.add({2, 1}, added);
         slice_assembly slices(node.objects, lab_types().at<text_set>().id(), "basket");
         for (crdt::slice_cursor at(crdt::slice_purpose::transfer); !at.is_done; at.adapt(0)) {
-            slices.add(node.objects, crdt::encode(theirs.slice(at)));
+            slices.add(crdt::encode(theirs.slice(at)));
         }
-        BOOST_TEST(slices.finish(node.objects).has_value());
+        BOOST_TEST(slices.finish().has_value());
         BOOST_TEST(node.objects.read<text_set>("basket").size() == theirs.size() + 1);
         BOOST_TEST(node.objects.reclaimer().empty(), "no second large table was built");
     }

@@ -5,6 +5,7 @@
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/detail/agents/cell.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../net/heap_in_use.hpp"
@@ -183,6 +184,27 @@ BOOST_FIXTURE_TEST_CASE(the_limit_can_change_while_the_node_runs, limited_node) 
     BOOST_CHECK_THROW(peer->admin().set_memory_max(1000), std::system_error);
     BOOST_TEST(memory().limit == 32UL << 20);
     BOOST_TEST(peer->admin().options().memory_max == 32UL << 20);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_logs_of_raft_groups_share_a_part_of_a_limit_that_is_set_later, test_cluster) {
+    test_node& only = add();
+    only.options.directory = "data";
+    only.options.bootstrap_expect = 1;
+    settle();
+    const auto write = [&](int groups, int rounds) {
+        for (int number = 0; number < groups * rounds; ++number) {
+            raft::kv& map = only.keep<raft::kv>(only->open_kv(std::to_string(number % groups)));
+            BOOST_TEST_REQUIRE(await(only, map.put("key", text_number(0, entry_bytes))).is_ok());
+        }
+        world.run_for(1s);
+        return only->status().memory.auxiliary.raft_logs;
+    };
+    BOOST_TEST(write(1, 170) > 16UL << 20);
+    only->admin().set_memory_max(16UL << 20);
+    world.run_for(1s);
+    BOOST_TEST(only->status().memory.auxiliary.raft_logs < 2UL << 20);
+    BOOST_TEST(write(10, 17) < 6UL << 20);
+    shut_down();
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cache_shrinks_to_a_limit_that_is_set_later, caching_nodes) {

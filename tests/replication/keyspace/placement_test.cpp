@@ -882,6 +882,7 @@ BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_sh
     for (int number = 0; number < 200 && !lab.at(2)->status().memory.is_full; ++number) {
         if (const std::string key = std::to_string(number); lab.replicas(key, {1, 2}) == ids{2}) {
             BOOST_TEST_REQUIRE(!put(2, stored.emplace_back(key), 500'000));
+            lab.world.run_for(100ms); // until then, the batch counts too
         }
     }
     BOOST_TEST(put(1, stored[0], 1) == errc::memory_full);

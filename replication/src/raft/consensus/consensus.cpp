@@ -19,6 +19,8 @@ namespace phoenix::replication::raft {
 
 namespace {
 
+/// Limit on the size of the entries that stay in the log after a snapshot (raft_options::trailing_entries).
+constexpr std::size_t trailing_bytes_max = 16UL * 1024 * 1024;
 /// The leader keeps more entries for a follower that is catching up or receiving a snapshot, up to this size.
 constexpr std::size_t retained_bytes_max = 1024UL * 1024 * 1024;
 
@@ -376,14 +378,14 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     check();
 }
 
-void consensus::compact(net::monotonic_time now, snapshot_point point, bool keeps_tail) {
+void consensus::compact(net::monotonic_time now, snapshot_point point, bool keeps_tail, std::size_t share) {
     // If the log were cut at the snapshot, a follower that lacks one entry would need the whole state. And under steady
     // writes, a follower that has just received a snapshot would need the next one, again and again.
     const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
     log_index keep_after = log_.last();
     for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
         const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
-                                 bytes < options_.trailing_bytes;
+                                 bytes < std::min(share, trailing_bytes_max);
         if (!is_trailing && (keep_after <= needed || bytes >= retained_bytes_max)) {
             break;
         }

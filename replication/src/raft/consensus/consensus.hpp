@@ -104,7 +104,9 @@ public:
 
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
     /// Unless `keeps_tail`, removes even those that would spare a lagging member the snapshot.
-    void compact(net::monotonic_time now, snapshot_point point, bool keeps_tail = true);
+    /// `share` is a further limit on the size of the trailing entries.
+    void compact(net::monotonic_time now, snapshot_point point, bool keeps_tail = true,
+                 std::size_t share = SIZE_MAX);
 
     /// Marks this member as unfit to lead, because its state is incomplete or it cannot apply entries. An unfit member
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.

@@ -517,7 +517,23 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
     }
 }
 
+void raft_service::set_memory_max(std::size_t bytes) {
+    memory_max_ = bytes;
+    divide_memory();
+    for (const auto& [id, each] : groups_) {
+        each->wake();
+    }
+}
+
+void raft_service::divide_memory() noexcept {
+    // A log keeps its entries in memory until a snapshot, even if their keys were removed.
+    constexpr std::size_t share_min = 4096;
+    const std::size_t groups = std::max<std::size_t>(groups_.size(), 2);
+    context_->log_share = memory_max_ != 0 ? std::max(memory_max_ / 8 / groups, share_min) : SIZE_MAX;
+}
+
 void raft_service::report_log_bytes(net::monotonic_time now) {
+    divide_memory(); // groups may have been opened
     std::size_t bytes = 0;
     for (const auto& [id, each] : groups_) {
         bytes += each->log_bytes();

@@ -74,6 +74,9 @@ public:
     /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
     void set_scheduler(std::function<void(std::function<void()>)> defer);
 
+    /// Makes the logs of all groups share a part of node_options::memory_max, or of no limit if that is 0.
+    void set_memory_max(std::size_t bytes);
+
     /// Sets a function that gets the size of the entries that all groups have in memory, soon after it has changed.
     void on_log_bytes(std::function<void(std::size_t)> callback) noexcept {
         on_log_bytes_ = std::move(callback);
@@ -139,6 +142,7 @@ private:
     void dispatch(node_id node, const codec::received_frame& frame);
     void reset_peer(node_id node);
     void announce_leaving();
+    void divide_memory() noexcept;
     void report_log_bytes(net::monotonic_time now);
 
     /// Waits until a group is open, or until a peer's question has made the service find data on disk.
@@ -167,6 +171,7 @@ private:
     std::size_t giving_up_ = 0;
     std::function<void(std::size_t)> on_log_bytes_;
     net::monotonic_time report_due_{};
+    std::size_t memory_max_ = 0;
 };
 
 } // namespace phoenix::replication::raft

@@ -46,6 +46,9 @@ public:
     peer_links links;
     relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval()};
     cluster_view cluster;
+    /// The size of the entries at which a group takes a snapshot for the sake of node_options::memory_max. As much may
+    /// stay in its log afterwards.
+    std::size_t log_share = SIZE_MAX;
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
     /// True if this node has left a log that a leader contradicted, until the operator removes the copy of that log.

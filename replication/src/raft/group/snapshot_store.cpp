@@ -96,6 +96,10 @@ void snapshot_store::save_if_due() {
     if (group_.has_outdated_entries()) {
         save(false); // the next release cannot replay these entries
     }
+    const std::size_t share = group_.context().log_share;
+    if (share < saved_at_share_ / 2 && group_.log_bytes() / 3 > share && group_.applied() > latest) {
+        return save(false); // the log has grown under a higher limit
+    }
     // The log must also have grown in proportion to the state. With a fixed threshold alone, a large state would be
     // rewritten for every few entries (Ongaro, section 5.1.2).
     if (group_.applied() <= latest || bytes <= snapshot_bytes_ / 4 || busy_.available() == 0) {
@@ -104,7 +108,7 @@ void snapshot_store::save_if_due() {
     const std::uint64_t entries = group_.applied().value - latest.value;
     const auto is_due = [&](std::uint64_t thirds) {
         return entries * thirds / 3 >= options.snapshot_after_entries ||
-               bytes * thirds / 3 >= options.snapshot_after_bytes;
+               bytes * thirds / 3 >= std::min<std::uint64_t>(options.snapshot_after_bytes, share);
     };
     if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
         save(false); // 50% past the threshold: stop waiting for the leader's `save_entry`
@@ -122,8 +126,10 @@ void snapshot_store::save(bool is_common) {
         return;
     }
     saved_at_bytes_ = group_.applied_bytes();
+    saved_at_share_ = group_.context().log_share;
     if (log_ == nullptr && !is_common) {
-        group_.core().compact(group_.context().loop.now(), group_.point(), !group_.has_outdated_entries());
+        group_.core().compact(group_.context().loop.now(), group_.point(), !group_.has_outdated_entries(),
+                              saved_at_share_);
         return;
     }
     work_.spawn(run_save(std::move(*permit), snapshot_encoder(group_.point(), group_.state().snapshot()),
@@ -150,7 +156,8 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
     // Only now is the file durable. Had the log been compacted earlier, a checkpoint could have released entries that
     // no snapshot covers after a crash.
     ++group_.counters.snapshots_saved;
-    group_.core().compact(context.loop.now(), records.point(), !group_.has_outdated_entries());
+    group_.core().compact(context.loop.now(), records.point(), !group_.has_outdated_entries(),
+                          saved_at_share_);
     if (is_common) {
         const std::vector<std::byte> data =
             state_report{records.point().index, context.self, records.hash(), encoding}.encode();

@@ -121,9 +121,7 @@ std::size_t absence_monitor::kept_bytes() const noexcept {
 }
 
 bool absence_monitor::is_above_bound(std::size_t pinned) {
-    // The bound follows the node's memory limit, which may change.
-    if (const std::size_t bound = (cluster_ != nullptr ? *cluster_ : *this).options_.pinned_bytes_max;
-        bound != 0) {
+    if (const std::size_t bound = pinned_bytes_max(); bound != 0) {
         return pinned > bound;
     }
     if (pinned <= unlimited_pinned_bytes) {

@@ -86,6 +86,11 @@ public:
 
     void describe(net::monotonic_time now, gc_status& status) const;
 
+    /// The node's gc_options::pinned_bytes_max, which follows its memory limit.
+    [[nodiscard]] std::size_t pinned_bytes_max() const noexcept {
+        return (cluster_ != nullptr ? *cluster_ : *this).options_.pinned_bytes_max;
+    }
+
 private:
     /// A barrier that shows something only as long as a counter of the cluster's list has the value `subject`.
     struct evidence {

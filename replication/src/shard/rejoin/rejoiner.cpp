@@ -37,7 +37,6 @@ void rejoiner::link_down(link_id link) {
     }
     // The vector of an absent peer is about to be dropped (peer_table::retire).
     unsent_.update_held();
-    postponed_.reset();
 }
 
 net::monotonic_time rejoiner::postpone_transfer(net::monotonic_time now) {

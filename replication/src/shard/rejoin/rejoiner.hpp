@@ -74,9 +74,12 @@ public:
     /// it first delivers its unsent changes, so that the objects of the other side can take their room.
     [[nodiscard]] net::monotonic_time postpone_transfer(net::monotonic_time now);
 
+    /// Must be called when no peer offers a transfer any more.
+    void end_postponement() noexcept { postponed_.reset(); }
+
     /// Must be called before the first object of a transfer is joined.
     void transfer_requested(const peer_link& from) {
-        postponed_.reset();
+        end_postponement();
         sources_.add_transfer(marks_.with_marks_of(from.id, from.has), joined());
     }
 

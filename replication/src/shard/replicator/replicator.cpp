@@ -296,6 +296,10 @@ void replicator::note_changes(net::monotonic_time now) {
 
 void replicator::trim_log(net::monotonic_time now) {
     if (now < next_trim_) {
+        // The log of a placed shard takes room from the objects, so it must not wait for the next write.
+        if (joined_.log.bytes() > options_.buffer_bytes_kept && !members().is_cluster()) {
+            wake_at(next_trim_);
+        }
         return;
     }
     next_trim_ = net::later(now, acks_.pace().round());

@@ -170,6 +170,7 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         const net::monotonic_time due = rejoin_.postpone_transfer(now);
         return due > now ? due : request_from(now, *complete);
     }
+    rejoin_.end_postponement();
     if (incomplete == nullptr) {
         incomplete_due_ = net::no_deadline;
     } else if (incomplete_due_ == net::no_deadline || (incomplete_due_ <= now && is_fed())) {

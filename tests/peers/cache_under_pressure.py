@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""A full cache keeps its keys and its resident size in the situations that have emptied or killed other caches.
+
+  cache_under_pressure.py PHOENIX_PEER [--rounds N] [--seed N]
+
+The numbers are those of the reports in the repositories redis/redis and dragonflydb/dragonfly.
+"""
+
+import itertools
+import os
+import signal
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+import judge
+from client_memory import MIB, process_bytes
+from full_memory import info
+from judge import expect, say
+from peers.processes import Cluster, within
+from peers.resp import ReplyError, encode
+from raft_group import ask
+
+LIMIT = 64 * MIB
+NUMBERS = itertools.count()
+
+
+def put(peer, size, total, others=2):
+    """Writes `total` bytes in values of this size."""
+    with peer.client() as client:
+        for _ in range(total // 500_000):
+            client.pipeline([*(("SET", f"cache:{next(NUMBERS)}", os.urandom(size)) for _ in range(500_000 // size)),
+                             ("WAIT", others, 10_000)])
+
+
+def unread_replies(peers):
+    """Redis 4496: the replies to a burst of reads evicted nearly all keys."""
+    keys = ask(peers[0], "KEYS", "cache:*")[:200]
+    with ExitStack() as stack:
+        for _ in range(30):
+            stack.enter_context(peers[0].client()).socket.sendall(encode(("MGET", *keys)) * 20)
+        put(peers[0], 4000, MIB)
+        time.sleep(1)
+
+
+def frozen_replica(peers):
+    """Redis 327, 4668 and 8069: evictions filled the buffer for a replica, which caused further evictions."""
+    peers[2].process.send_signal(signal.SIGSTOP)
+    put(peers[0], 4000, 2 * LIMIT, others=1)
+    peers[2].process.send_signal(signal.SIGCONT)
+    within(60, lambda: peers[2].answers() and len({ask(peer, "DBSIZE") for peer in peers}) == 1, "peer 3 to catch up")
+
+
+def busy_replica(peers):
+    """Redis 4583: a replica with more connections evicted keys that the others kept."""
+    with ExitStack() as stack:
+        for _ in range(500):
+            stack.enter_context(peers[1].client())("PING")
+        put(peers[0], 4000, LIMIT // 8)
+    within(10, lambda: len({ask(peer, "DBSIZE") for peer in peers}) == 1, "all peers to have the same keys")
+
+
+def changing_sizes(peers):
+    """Redis 354 and 2136, Dragonfly 4418: new values did not fit into the gaps of the old ones."""
+    for size in 300, 400_000, 20_000, 4000:
+        put(peers[0], size, LIMIT)
+
+
+def lowered_limit(peers):
+    """Redis 4583: a sudden excess was evicted in one go, during which no client was served."""
+    ask(peers[0], "PHOENIX.TURNS", "START")
+    ask(peers[0], "CONFIG", "SET", "maxmemory", LIMIT // 3)
+    within(10, lambda: int(info(peers[0], "used_memory")) < LIMIT // 3, "the cache to shrink")
+    longest = ask(peers[0], "PHOENIX.TURNS", "STOP")[-1]
+    expect(longest < 30e6, f"expected turns below 30 ms, found {longest / 1e6:.0f} ms")
+    ask(peers[0], "CONFIG", "SET", "maxmemory", LIMIT)
+    put(peers[0], 4000, LIMIT)
+
+
+def growing_index(peers):
+    """Redis 4356: a set that could not be evicted grew beside the cache, until the kernel killed the server."""
+    with peers[0].client() as client:
+        try:
+            while True:
+                client.pipeline([*(("SADD", "index", os.urandom(500)) for _ in range(500)), ("WAIT", 2, 10_000)])
+        except ReplyError as refused:
+            expect(str(refused).startswith("OOM"), f"expected OOM, found {refused}")
+        expect(client("DBSIZE") == 1, "expected the cache to give way before the refusal")
+        client("DEL", "index")
+    within(10, lambda: int(info(peers[0], "used_memory")) < LIMIT // 2, "the set to be freed")
+    put(peers[0], 4000, LIMIT)
+
+
+def main(given, _):
+    with Cluster(given.program) as cluster:
+        peers = cluster.mesh(["auto"] * 3, options=("--memory-max", LIMIT, "--cache-prefix", "cache:"))
+        empty = max(process_bytes(peer, "RssAnon") for peer in peers)
+        put(peers[0], 4000, 2 * LIMIT)
+        full, faults = ask(peers[0], "DBSIZE"), []
+        for situation in [unread_replies, frozen_replica, busy_replica, changing_sizes, lowered_limit, growing_index] * given.rounds:
+            for peer in peers:
+                Path(f"/proc/{peer.process.pid}/clear_refs").write_text("5")
+            situation(peers)
+            peak = max(process_bytes(peer, "VmHWM") - process_bytes(peer, "RssFile") - empty for peer in peers) / LIMIT
+            kept = ask(peers[0], "DBSIZE") / full
+            say(f"{situation.__name__:16}{peak:.2f} times the limit, {kept:.0%} of the usual keys")
+            faults += [situation.__name__] if peak > 1.3 or kept < 0.6 else []
+        expect(not faults, f"expected at most 1.3 times the limit and 60 % of the keys, found otherwise in {faults}")
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, rounds=1, short_rounds=1)
