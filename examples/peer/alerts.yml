@@ -63,6 +63,11 @@ groups:
         expr: phoenix_node_fenced == 1
         annotations:
           summary: "{{ $labels.instance }} refuses writes, since a later process has its id"
+      - alert: PhoenixScriptsRefused
+        # A prefix gets its series with its first refusal, which increase() cannot see. One refusal can leave a lock held.
+        expr: count by (job, prefix) (increase(phoenix_resp_refused_scripts_total[1h]) > 0 or (phoenix_resp_refused_scripts_total > 0 unless phoenix_resp_refused_scripts_total offset 1h))
+        annotations:
+          summary: "Scripts on keys with the prefix {{ $labels.prefix }} are refused: it needs --consensus-prefix or --script-overwrite-prefix; see INFO refusals"
       - alert: PhoenixPeerDown
         # Concerns the targets that have answered as peers within the last day, whatever the name of their job.
         expr: up == 0 and on (instance, job) count_over_time(phoenix_loop_responsive[1d])

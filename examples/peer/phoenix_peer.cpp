@@ -24,6 +24,7 @@
 #include <peer/config/options.hpp>
 #include <peer/consensus/prefix_change.hpp>
 #include <peer/consensus/raft_time.hpp>
+#include <peer/server/crash_report.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
@@ -431,8 +432,13 @@ int run_program(peer_options options) {
 #endif
 #endif
 
-// Sanitizers bring their own operators. The forms for arrays and without exceptions call these.
-#if !PHOENIX_UNDER_ASAN && !defined(__SANITIZE_THREAD__) && !defined(PHOENIX_PEER_UNDER_TSAN)
+// Sanitizers bring their own operators, and their own reports on crashes.
+#if PHOENIX_UNDER_ASAN || defined(__SANITIZE_THREAD__) || defined(PHOENIX_PEER_UNDER_TSAN)
+constexpr bool is_sanitized = true;
+#else
+constexpr bool is_sanitized = false;
+
+// The forms for arrays and without exceptions call these.
 void* operator new(std::size_t bytes) {
     return resp::allocate_counted(bytes);
 }
@@ -453,6 +459,9 @@ int main(int argc, char** argv) try {
         return *parsed.exit_code;
     }
     try {
+        if constexpr (!is_sanitized) {
+            report_crashes(parsed.options.id);
+        }
         return run_program(parsed.options);
     } catch (const std::exception& error) {
         parsed.options.announce(net::log_level::error, "failed", error.what());

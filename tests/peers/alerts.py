@@ -46,6 +46,11 @@ def loading(moved_bytes):
             ("phoenix_keyspace_moved_bytes_total", 'keyspace="keys"', moved_bytes)]
 
 
+def refused_scripts(counts):
+    return [("phoenix_resp_refused_scripts_total", 'prefix="lock:"', counts),
+            ("phoenix_resp_refused_scripts_total", 'prefix="(other)"', "0x90")]
+
+
 def main(*_):
     check_runbook()
     promtool = judge.tool("promtool", "prometheus")
@@ -58,6 +63,9 @@ def main(*_):
              case("shards have no copy", [RUNS] * 3, 20, {"PhoenixShardsUnavailable": 1},
                   [("phoenix_keyspace_unavailable_shards", 'keyspace="keys"', "2x30")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
+             case("a first script is refused", [RUNS] * 3, 10, {"PhoenixScriptsRefused": 1}, refused_scripts("_x5 1x90")),
+             case("scripts are still refused", [("1x90", "1x90")], 80, {"PhoenixScriptsRefused": 1}, refused_scripts("1x70 2x20")),
+             case("scripts are no longer refused", [("1x90", "1x90")], 80, {}, refused_scripts("1x90")),
              case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
     with tempfile.TemporaryDirectory() as folder:
         tests = Path(folder) / "tests.yml"

@@ -138,10 +138,10 @@ def check_lag(one, server):
     expect(scrape(one)[sent] > before, "expected the counters of the link to continue")
 
 
-def start_prometheus(cluster, peer):
+def start_prometheus(cluster, *peers):
     config = cluster.folder / "prometheus.yml"
-    job = {"job_name": "phoenix", "scrape_interval": "250ms", "static_configs": [{"targets": [f"{HOST}:{peer.metrics}"]}]}
-    config.write_text(json.dumps({"scrape_configs": [job], "rule_files": [str(ALERTS)]}))
+    job = {"job_name": "phoenix", "scrape_interval": "250ms", "static_configs": [{"targets": [f"{HOST}:{peer.metrics}" for peer in peers]}]}
+    config.write_text(json.dumps({"global": {"evaluation_interval": "5s"}, "scrape_configs": [job], "rule_files": [str(ALERTS)]}))
     port = free_ports(1)[0]
     command = ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={cluster.folder / 'tsdb'}",
                f"--web.listen-address={HOST}:{port}"]

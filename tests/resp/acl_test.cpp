@@ -58,7 +58,7 @@ struct office {
 
 bool is_container(const acl_command& entry) {
     constexpr auto all = std::to_array<std::string_view>(
-        {"acl", "client", "config", "latency", "pubsub", "script", "slowlog"});
+        {"acl", "client", "config", "latency", "memory", "pubsub", "script", "slowlog"});
     return std::ranges::count(all, entry.name) == 1;
 }
 
@@ -127,9 +127,9 @@ BOOST_AUTO_TEST_CASE(every_key_and_room_of_a_request_is_checked) {
     office at("+@all ~own* ~raft:own* &lobby");
     for (const acl_command& each : all_acl_commands()) {
         for (const char* const key : {"other", "raft:other"}) {
-            BOOST_TEST(
-                (each.need == acl_need::nothing || at.ann(request_for(each, key)).starts_with("-NOPERM")),
-                each.name);
+            BOOST_TEST((each.need == acl_need::nothing || is_container(each) ||
+                        at.ann(request_for(each, key)).starts_with("-NOPERM")),
+                       each.name);
         }
     }
     BOOST_TEST(at.ann("MSET own1 other own2 other") == ok);

@@ -240,6 +240,8 @@ void run_flushall(Call& c);
 template <class Call>
 void run_keys(Call& c);
 template <class Call>
+void run_memory(Call& c);
+template <class Call>
 void run_randomkey(Call& c);
 template <class Call>
 void run_scan(Call& c);
@@ -253,6 +255,10 @@ void run_sscan(Call& c);
 /// Also runs EVALSHA, EVAL_RO and EVALSHA_RO.
 void run_eval(call& c);
 void run_script_command(call& c);
+
+// --- slow_log.cpp
+
+void run_slowlog(call& c);
 
 // --- transaction.cpp
 
@@ -275,7 +281,7 @@ void run_phoenix_presence(call& c);
 void run_command(call& c);
 void run_config(call& c);
 void run_info(call& c);
-/// Runs LATENCY and SLOWLOG like a Redis server on which both are switched off.
+/// Runs LATENCY like a Redis server on which it is switched off.
 void run_latency(call& c);
 void run_phoenix_forget(call& c);
 void run_phoenix_lag(call& c);

@@ -19,7 +19,7 @@ constexpr std::string_view unsupported_commands =
     " bzmpop bzpopmax bzpopmin cluster commandlog debug delifeq dump failover fcall fcall_ro function"
     " geoadd geodist geohash geopos georadius georadiusbymember geosearch geosearchstore hexpire"
     " hexpireat hgetdel hgetex hpersist hpexpire hpexpireat hpttl hsetex httl lastsave lcs lindex linsert"
-    " llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim memory migrate module monitor move"
+    " llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim migrate module monitor move"
     " object pfadd pfcount pfmerge psync replconf replicaof restore role rpop rpoplpush rpush rpushx save"
     " sentinel setbit shutdown slaveof sort sort_ro spublish ssubscribe swapdb sync xack xadd xautoclaim"
     " xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xtrim zadd zcard zcount"
@@ -67,11 +67,39 @@ constexpr auto error_reasons = std::to_array<error_reason>({
     {"", "err", "its text is not logged, since it may quote arguments"},
 });
 
+/// Stands for the keys without a recognizable prefix, and for the prefixes beyond `refused_prefixes_max`.
+constexpr std::string_view unlisted_prefix = "(other)";
+constexpr std::size_t refused_prefixes_max = 16;
+
+/// Returns the start of a key, up to and including its first separator. The rest may be a secret, such as the id of a
+/// session. So may a start that is long or has many digits, for which this returns `unlisted_prefix`.
+[[nodiscard]] std::string_view prefix_to_report(std::string_view key) noexcept {
+    constexpr std::size_t bytes_max = 48;
+    constexpr std::ptrdiff_t digits_max = 4;
+    const std::string_view start = key.substr(0, bytes_max);
+    std::size_t last = start.find_first_of(":/.|#");
+    if (last == std::string_view::npos) {
+        last = start.find_first_of("_-");
+    }
+    const std::string_view prefix = start.substr(0, last == std::string_view::npos ? 0 : last + 1);
+    const auto is_digit = [](char c) {
+        return c >= '0' && c <= '9';
+    };
+    // The others would need escapes in INFO, or between quotation marks in a shell.
+    const auto is_plain = [](char c) {
+        return c > ' ' && c <= '~' && std::string_view(",='\"\\").find(c) == std::string_view::npos;
+    };
+    const bool is_safe =
+        std::ranges::all_of(prefix, is_plain) && std::ranges::count_if(prefix, is_digit) <= digits_max;
+    return !prefix.empty() && is_safe ? prefix : unlisted_prefix;
+}
+
 } // namespace
 
 command_stats::command_stats(cluster& peers) : peers_(peers) {
     // A metric without any series would be missing.
     refusals_[{std::string(unlisted_command), "unknown_command"}] = 0;
+    refused_scripts_[std::string(unlisted_prefix)] = {};
 }
 
 void command_stats::run_sample(const command& what, call& request) {
@@ -96,6 +124,29 @@ void command_stats::count_rejection(std::span<const std::string_view> request, s
     } else {
         count_error(name_of_unknown(request[0]), error);
     }
+}
+
+void command_stats::count_refused_script(std::string_view key, script_remedy remedy) {
+    std::string_view prefix = prefix_to_report(key);
+    if (refused_scripts_.size() > refused_prefixes_max && !refused_scripts_.contains(prefix)) {
+        prefix = unlisted_prefix;
+    }
+    refused_prefix& refused = refused_scripts_[std::string(prefix)];
+    refused.remedy = std::max(refused.remedy, remedy);
+    if (++refused.count > 1) {
+        return;
+    }
+    const bool is_listed = prefix != unlisted_prefix;
+    const std::string value = is_listed ? fmt::format("'{}'", prefix) : "PREFIX";
+    std::string text =
+        fmt::format("a script was refused on a key {}, and its program may ignore the error. Give all peers "
+                    "--consensus-prefix {}",
+                    is_listed ? "that begins with " + value : "whose prefix is not recorded", value);
+    if (remedy == script_remedy::consensus_or_overwrite) {
+        text += fmt::format(", or --script-overwrite-prefix {} if the last write may win", value);
+    }
+    peers_.log(net::log_level::warning, "script_needs_prefix",
+               text + ". This is logged only once; see INFO refusals");
 }
 
 void command_stats::count_failure(const command& what, std::string_view error) {
@@ -182,6 +233,14 @@ std::string command_stats::describe_refusals() const {
         if (count > 0) {
             text += fmt::format("phoenix_refused{}:command={},reason={},count={}\r\n", number++, kind.first,
                                 kind.second, count);
+        }
+    }
+    for (std::size_t number = 0; const auto& [prefix, refused] : refused_scripts_) {
+        if (refused.count > 0) {
+            text += fmt::format(
+                "phoenix_refused_script{}:prefix={},flags=--consensus-prefix{},count={}\r\n", number++,
+                prefix, refused.remedy == script_remedy::consensus ? "" : "|--script-overwrite-prefix",
+                refused.count);
         }
     }
     return text;

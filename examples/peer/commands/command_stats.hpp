@@ -4,7 +4,7 @@
 //   stats.count_failure(what, "WRONGTYPE Operation against a key holding the wrong kind of value");
 //
 // Requests and error texts can contain secrets, and clients can vary them without end. So all names that are stored or
-// logged come from fixed lists.
+// logged come from fixed lists, except for a few short prefixes of the keys that scripts were refused.
 #pragma once
 
 #include <peer/acl/acl_table.hpp>
@@ -13,6 +13,7 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <string>
@@ -38,8 +39,19 @@ struct connection_stats {
     std::size_t clients_max = 0;
 };
 
+/// The flags that would let a refused script use a key.
+enum class script_remedy : std::uint8_t { consensus_or_overwrite, consensus };
+
 class command_stats {
 public:
+    struct refused_prefix {
+        std::uint64_t count = 0;
+        /// Covers all refusals so far.
+        script_remedy remedy = script_remedy::consensus_or_overwrite;
+    };
+
+    using refused_prefixes = std::map<std::string, refused_prefix, std::less<>>;
+
     /// The number of errors by command and reason.
     using refusal_counts = std::map<std::pair<std::string, std::string>, std::uint64_t>;
 
@@ -65,6 +77,10 @@ public:
     /// Counts a request that was refused before it ran. `request` is empty for an error of the whole connection.
     void count_rejection(std::span<const std::string_view> request, std::string_view error);
 
+    /// Counts a script that cannot use a key without a flag, and logs the first one for each prefix. Many programs drop
+    /// the error, so the operator has no other way to learn the prefix.
+    void count_refused_script(std::string_view key, script_remedy remedy);
+
     /// Counts the error of a command that has run.
     void count_failure(const command& what, std::string_view error);
 
@@ -82,6 +98,8 @@ public:
     [[nodiscard]] std::span<const std::uint64_t> errors() const noexcept { return errors_; }
 
     [[nodiscard]] const refusal_counts& refusals() const noexcept { return refusals_; }
+
+    [[nodiscard]] const refused_prefixes& refused_scripts() const noexcept { return refused_scripts_; }
 
     /// These return the lines of INFO's sections Commandstats, Errorstats and Refusals.
     [[nodiscard]] std::string describe_commands() const;
@@ -111,6 +129,7 @@ private:
     std::array<row, acl_commands_max> rows_;
     std::array<std::uint64_t, error_codes.size()> errors_{};
     refusal_counts refusals_;
+    refused_prefixes refused_scripts_;
     std::uint64_t hits_ = 0;
     std::uint64_t misses_ = 0;
 };

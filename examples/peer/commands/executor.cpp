@@ -135,6 +135,8 @@ constexpr std::array commands{
             run_keys},
     command{"latency", -2, at_any_time, 0, 0, 0, run_latency, "server",
             "Reports no events, since a peer has no latency monitor."},
+    command{"memory", -2, reading, 2, 2, 1, run_memory, "server", "Estimates the memory of a key: USAGE key.",
+            run_memory},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
             run_mget},
     command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
@@ -235,8 +237,8 @@ constexpr std::array commands{
             "Stores the intersection of sets.", run_combine_and_store},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
             "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
-    command{"slowlog", -2, at_any_time, 0, 0, 0, run_latency, "server",
-            "Reports no entries, since a peer keeps no slow log."},
+    command{"slowlog", -2, at_any_time, 0, 0, 0, run_slowlog, "server",
+            "A container for commands on the log of slow requests."},
     command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
             run_smembers},
     command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
@@ -301,6 +303,8 @@ std::string needs_consensus(std::string_view name) {
         lower_case(name));
 }
 
+constexpr std::string_view mixed_keys_error = "ERR a command can use either consensus keys or ordinary keys";
+
 std::string unknown_command(std::span<const std::string_view> request) {
     std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ",
                                    std::string(request[0].substr(0, quoted_bytes_max)));
@@ -314,6 +318,17 @@ std::string unknown_command(std::span<const std::string_view> request) {
         quoted += part.size() + 3;
     }
     return text;
+}
+
+/// Refuses a request if its command is null, or if the number of its arguments is wrong.
+const command& expect_command(const command* found, std::span<const std::string_view> request) {
+    if (found == nullptr) {
+        refuse(unknown_command(request));
+    }
+    if (!found->accepts(request.size())) {
+        refuse_count(found->name);
+    }
+    return *found;
 }
 
 } // namespace
@@ -418,7 +433,7 @@ constexpr std::string_view cross_slot_error = "CROSSSLOT Keys in request don't h
                 return key_kind::both;
             }
             if (kind == key_kind::consensus || other == key_kind::consensus) {
-                refuse("ERR a command can use either consensus keys or ordinary keys");
+                refuse(std::string(mixed_keys_error));
             }
             if (!may_span || what.name != "mset") {
                 refuse(std::string(cross_slot_error));
@@ -541,18 +556,26 @@ void executor::authorize_queued(client_state& client, std::span<const std::strin
     }
 }
 
-const command& executor::find(const client_state& client, std::span<const std::string_view> request) const {
+const command* executor::look_up(const client_state& client,
+                                 std::span<const std::string_view> request) noexcept {
+    if (request.empty()) {
+        return nullptr;
+    }
     // Clients often repeat a command, so try the previous command before searching the table.
-    const command* const found = client.last != nullptr && equals_nocase(request[0], client.last->name)
-                                     ? client.last
-                                     : find_command(request[0]);
-    if (found == nullptr) {
-        refuse(unknown_command(request));
+    return client.last != nullptr && equals_nocase(request[0], client.last->name) ? client.last
+                                                                                  : find_command(request[0]);
+}
+
+const command& executor::find(const client_state& client, std::span<const std::string_view> request) const {
+    return expect_command(look_up(client, request), request);
+}
+
+void executor::count_mixed_script(const command& what, std::span<const std::string_view> request) {
+    for (auto at = static_cast<std::size_t>(what.first_key); at < what.end_of_keys(request); ++at) {
+        if (!is_consensus_key(request[at])) {
+            return stats_.count_refused_script(request[at], script_remedy::consensus);
+        }
     }
-    if (!found->accepts(request.size())) {
-        refuse_count(found->name);
-    }
-    return *found;
 }
 
 outcome executor::refuse_request(client_state& client, std::span<const std::string_view> request,
@@ -608,15 +631,15 @@ inline void executor::refuse_if_full(const command& what) {
     }
 }
 
-outcome executor::execute(client_state& client, std::span<const std::string_view> request,
-                          reply_writer& reply) {
+outcome executor::execute(client_state& client, const command* named,
+                          std::span<const std::string_view> request, reply_writer& reply) {
     if (request.empty()) {
         return {};
     }
     const command* found = nullptr;
     key_kind keys = key_kind::none;
     try {
-        found = &find(client, request);
+        found = &expect_command(named, request);
         if (needs_authorization(client, *found)) [[unlikely]] {
             authorize(client, *found, request);
         }
@@ -636,6 +659,9 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         }
         refuse_if_full(*found);
     } catch (const command_error& refused) {
+        if (found != nullptr && found->handler == run_eval && refused.what() == mixed_keys_error) {
+            count_mixed_script(*found, request);
+        }
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {

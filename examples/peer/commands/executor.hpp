@@ -18,6 +18,7 @@
 
 #include <peer/commands/access_control.hpp>
 #include <peer/commands/command_stats.hpp>
+#include <peer/commands/slow_log.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/commands/subscriptions.hpp>
 #include <peer/commands/transaction.hpp>
@@ -279,7 +280,17 @@ public:
 
     /// Throws only std::bad_alloc: other errors become the reply. An empty request has no reply.
     [[nodiscard]] outcome execute(client_state& client, std::span<const std::string_view> request,
-                                  reply_writer& reply);
+                                  reply_writer& reply) {
+        return execute(client, look_up(client, request), request, reply);
+    }
+
+    /// Like the overload above, for a caller that has the result of look_up() already.
+    [[nodiscard]] outcome execute(client_state& client, const command* named,
+                                  std::span<const std::string_view> request, reply_writer& reply);
+
+    /// Returns the command that a request names; null if it is unknown, or if the request is empty.
+    [[nodiscard]] static const command* look_up(const client_state& client,
+                                                std::span<const std::string_view> request) noexcept;
 
     /// Runs the part of a request with outcome::kind::span that needs no other peer. Throws like refuse_if_loading().
     [[nodiscard]] outcome run_locally(client_state& client, std::span<const std::string_view> request,
@@ -380,6 +391,8 @@ public:
 
     [[nodiscard]] command_stats& stats() noexcept { return stats_; }
 
+    [[nodiscard]] slow_log& slow_requests() noexcept { return slow_requests_; }
+
     [[nodiscard]] connection_stats& traffic() noexcept { return traffic_; }
 
     /// Returns another number at each call.
@@ -409,6 +422,8 @@ private:
     /// Returns the commands of a request from another peer as a block, and sets `shard_tag_`. Throws command_error.
     [[nodiscard]] std::unique_ptr<transaction> admit_on_shard(const raft_request& wanted);
     void refuse_if_full(const command& what);
+    /// Counts a refused script if it has declared both consensus keys and others.
+    void count_mixed_script(const command& what, std::span<const std::string_view> request);
     outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                            std::string_view why, reply_writer& reply);
     /// Calls the command's handler; an error becomes the reply.
@@ -440,6 +455,7 @@ private:
     std::unique_ptr<net::histogram> turn_times_;
     access_control access_;
     command_stats stats_{peers_};
+    slow_log slow_requests_;
     connection_stats traffic_;
     script_cache scripts_{options_.scripts};
     bool has_warned_of_lock_ = false;

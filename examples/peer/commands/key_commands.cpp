@@ -7,6 +7,8 @@
 #include <peer/commands/raft_call.hpp>
 
 #include <algorithm>
+#include <array>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -142,6 +144,29 @@ steps find_random_key(call c, std::uint64_t random) {
     reply_random_key(c.reply, consensus_keys_of(c), random);
 }
 
+constexpr auto memory_help_lines = std::to_array<std::string_view>({
+    "MEMORY <subcommand> [<argument> ...]. Subcommands are:",
+    "USAGE <key> [SAMPLES <count>]",
+    "    Estimates the bytes that one copy of a key takes. SAMPLES 0 measures all elements.",
+    "HELP",
+    "    Returns this text.",
+});
+
+/// Returns the meter for the options of MEMORY USAGE. It takes at least its usual number of samples.
+[[nodiscard]] crdt::heap_meter meter_for_usage(const basic_call& c) {
+    crdt::heap_meter meter;
+    if (c.count() == 3) {
+        return meter;
+    }
+    const std::int64_t samples = c.count() == 5 && c.is(3, "SAMPLES") ? integer_argument(c[4]) : -1;
+    if (samples < 0) {
+        refuse_syntax();
+    }
+    constexpr std::size_t all = std::size_t{1} << 31;
+    meter.samples = samples == 0 ? all : std::clamp(static_cast<std::size_t>(samples), meter.samples, all);
+    return meter;
+}
+
 } // namespace
 
 bool covers_prefixes(const key_prefixes& prefixes, const command& what,
@@ -183,6 +208,15 @@ void run_flushall(Call& c) {
 template <class Call>
 void run_keys(Call& c) {
     c.begin(list_keys(c));
+}
+
+template <class Call>
+void run_memory(Call& c) {
+    if (acl_command_of(*find_command(c[0]), c.arguments).name == "memory|help") {
+        return reply_lines(c.reply, memory_help_lines);
+    }
+    const std::optional<std::size_t> bytes = c.keys().memory_of(c[2], meter_for_usage(c));
+    bytes ? c.reply.integer(static_cast<std::int64_t>(*bytes)) : c.reply.null();
 }
 
 template <class Call>
@@ -242,6 +276,8 @@ template void run_flushall(call&);
 template void run_flushall(raft_call&);
 template void run_keys(call&);
 template void run_keys(raft_call&);
+template void run_memory(call&);
+template void run_memory(raft_call&);
 template void run_randomkey(call&);
 template void run_randomkey(raft_call&);
 template void run_scan(call&);

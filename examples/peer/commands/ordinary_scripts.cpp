@@ -37,13 +37,8 @@ public:
         }
         const bool writes = what.has(command_flag::write);
         if (writes && std::ranges::find(merging_writes, what.name) == merging_writes.end() &&
-            what.handler != refuse_ordinary && !may_overwrite(what, request) &&
-            !creates_integer(what, request)) {
-            refuse(fmt::format(
-                "ERR a script cannot use '{}' like this on ordinary keys, since another peer may write "
-                "them at the same time. For a lock, add the key's prefix to --consensus-prefix. If the "
-                "last write may win, add it to --script-overwrite-prefix. The key is {}",
-                what.name, quote_key(request[1].substr(0, 128))));
+            what.handler != refuse_ordinary) {
+            check_overwrite(what, request);
         }
         run_.run_scripted(client_, what, request, reply);
         std::string_view answer = reply.bytes();
@@ -56,22 +51,31 @@ public:
                                                   answer.substr(answer.find(' ')));
             reply.clear();
             reply.error(error);
+        } else if (what.first_key == 1 && answer.find("--consensus-prefix") != std::string_view::npos) {
+            // The command itself has refused, as RENAME does.
+            run_.stats().count_refused_script(request[1], script_remedy::consensus);
         }
     }
 
 private:
-    [[nodiscard]] bool may_overwrite(const command& what, std::span<const std::string_view> request) const {
+    /// Refuses a write that could lose a concurrent one, unless the operator has allowed that for all of its keys.
+    void check_overwrite(const command& what, std::span<const std::string_view> request) const {
         if (what.first_key == 0) {
             refuse(fmt::format("ERR '{}' is not allowed from script", what.name));
         }
         const std::size_t end = what.end_of_keys(request);
         for (auto at = static_cast<std::size_t>(what.first_key); at < end;
              at += static_cast<std::size_t>(what.key_step)) {
-            if (!run_.options().script_overwrite_prefixes.matches(request[at])) {
-                return false;
+            if (!run_.options().script_overwrite_prefixes.matches(request[at]) &&
+                !creates_integer(what, request)) {
+                run_.stats().count_refused_script(request[at], script_remedy::consensus_or_overwrite);
+                refuse(fmt::format(
+                    "ERR a script cannot use '{}' like this on ordinary keys, since another peer may write "
+                    "them at the same time. For a lock, add the key's prefix to --consensus-prefix. If the "
+                    "last write may win, add it to --script-overwrite-prefix. The key is {}",
+                    what.name, quote_key(request[at].substr(0, 128))));
             }
         }
-        return true;
     }
 
     /// True if the request stores an integer where there is no value yet. Such writes merge without a special rule: of

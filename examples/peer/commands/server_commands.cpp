@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <functional>
 #include <numeric>
 #include <string>
 #include <utility>
@@ -46,24 +47,16 @@ constexpr auto config_help_lines = std::to_array<std::string_view>({
     "CONFIG <subcommand> [<argument> ...]. Subcommands are:",
     "GET <pattern> [<pattern> ...]",
     "    Returns the settings that match.",
-    "SET maxmemory <size>",
-    "    Changes the memory limit of this peer until its next start.",
+    "SET <name> <value> [<name> <value> ...]",
+    "    Changes maxmemory, slowlog-log-slower-than or slowlog-max-len at this peer, until its next start.",
     "HELP",
     "    Returns this text.",
 });
 
 constexpr auto latency_help_lines = std::to_array<std::string_view>({
-    "LATENCY <subcommand> [<argument> ...]. A peer has PHOENIX.TURNS instead. Subcommands are:",
+    "LATENCY <subcommand> [<argument> ...]. A peer has histograms in its metrics instead. Subcommands are:",
     "HISTOGRAM [<command> ...] | LATEST",
     "    Returns no entries.",
-    "HELP",
-    "    Returns this text.",
-});
-
-constexpr auto slowlog_help_lines = std::to_array<std::string_view>({
-    "SLOWLOG <subcommand> [<argument> ...]. A peer has PHOENIX.TURNS instead. Subcommands are:",
-    "GET [<count>] | LEN",
-    "    Returns no entries, or 0.",
     "HELP",
     "    Returns this text.",
 });
@@ -289,16 +282,52 @@ std::string describe_memory_use(const call& c, const replication::memory_status&
     return std::nullopt;
 }
 
+/// Checks a name and a value of CONFIG SET, and returns the function that makes the change.
+[[nodiscard]] std::function<void()> prepare_setting(executor& run, std::string_view name,
+                                                    std::string_view value) {
+    if (equals_nocase(name, "maxmemory")) {
+        const std::optional<std::size_t> bytes = parse_memory_size(value);
+        if (!bytes || (*bytes != 0 && *bytes < memory_max_min)) {
+            refuse("ERR expected 0, or a size of at least 16mb, such as 512mb or 2gb");
+        }
+        return [&run, limit = *bytes] {
+            run.set_memory_max(limit);
+        };
+    }
+    const std::int64_t number = parse_integer(value).value_or(-2);
+    if (equals_nocase(name, "slowlog-log-slower-than")) {
+        if (number < -1) {
+            refuse("ERR expected a number of microseconds, or -1 to switch the slow log off");
+        }
+        return [&run, number] {
+            run.slow_requests().set_threshold(std::chrono::microseconds(number));
+        };
+    }
+    if (equals_nocase(name, "slowlog-max-len")) {
+        if (number < 0 || number > slow_log::length_limit) {
+            refuse(fmt::format("ERR expected a number of entries from 0 to {}", slow_log::length_limit));
+        }
+        return [&run, number] {
+            run.slow_requests().set_length_max(static_cast<std::size_t>(number));
+        };
+    }
+    refuse("ERR expected CONFIG SET maxmemory <size>, slowlog-log-slower-than <microseconds> or "
+           "slowlog-max-len <count>: other settings change only at a restart");
+}
+
+/// Makes all changes, or none.
 void run_config_set(call& c) {
-    if (c.count() != 4 || !equals_nocase(c.arguments[2], "maxmemory")) {
-        refuse("ERR expected CONFIG SET maxmemory <size>: other settings change only at a restart");
+    if (c.count() < 4 || c.count() % 2 != 0) {
+        refuse_count("config|set");
     }
-    const std::optional<std::size_t> bytes = parse_memory_size(c.arguments[3]);
-    if (!bytes || (*bytes != 0 && *bytes < memory_max_min)) {
-        refuse("ERR expected 0, or a size of at least 16mb, such as 512mb or 2gb");
+    std::vector<std::function<void()>> changes;
+    for (std::size_t index = 2; index < c.count(); index += 2) {
+        changes.push_back(prepare_setting(c.owner, c[index], c[index + 1]));
     }
-    c.owner.set_memory_max(*bytes);
-    c.reply.simple("OK");
+    for (const std::function<void()>& change : changes) {
+        change();
+    }
+    c.reply.ok();
 }
 
 /// Formats a time as seconds with six decimals, as Redis does.
@@ -343,10 +372,6 @@ void run_latency(call& c) {
     const std::string_view name = check_subcommand(c);
     if (name == "latency|help") {
         reply_lines(c.reply, latency_help_lines);
-    } else if (name == "slowlog|help") {
-        reply_lines(c.reply, slowlog_help_lines);
-    } else if (name == "slowlog|len") {
-        c.reply.integer(0);
     } else if (name == "latency|histogram") {
         c.reply.map(0);
     } else {
@@ -372,7 +397,8 @@ void run_config(call& c) {
         {"maxmemory-policy", std::string(eviction_policy(c))},
         {"proto-max-bulk-len", "16777216"},
         {"save", ""},
-        {"slowlog-log-slower-than", "-1"},
+        {"slowlog-log-slower-than", std::to_string(c.owner.slow_requests().threshold().count())},
+        {"slowlog-max-len", std::to_string(c.owner.slow_requests().length_max())},
     };
     std::ranges::move(c.owner.access().settings(), std::back_inserter(settings));
     std::erase_if(settings, [&](const auto& each) {

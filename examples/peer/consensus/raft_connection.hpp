@@ -41,6 +41,9 @@ public:
     /// True while reply_next() has something to write. The caller must then write other replies to deferred().
     [[nodiscard]] bool owes_replies() const noexcept { return !proposed_.empty() || deferred_.size() > 0; }
 
+    /// The number of proposals whose replies are owed.
+    [[nodiscard]] std::size_t owed_requests() const noexcept { return proposed_.size(); }
+
     /// Replies such as QUEUED, which are complete but follow that of a proposal.
     [[nodiscard]] reply_writer& deferred() noexcept { return deferred_; }
 

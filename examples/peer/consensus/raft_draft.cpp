@@ -169,6 +169,9 @@ void raft_draft::run_eval_command(const raft_scripts& scripts, arguments request
 
 void raft_draft::execute(const command& what, key_kind keys, arguments request, reply_writer& reply) {
     if (keys != key_kind::consensus && keys != key_kind::none) {
+        if (const auto first = static_cast<std::size_t>(what.first_key); first != 0) {
+            run_.stats().count_refused_script(request[first], script_remedy::consensus);
+        }
         refuse(what.first_key != 0
                    ? "ERR a script on consensus keys cannot use ordinary keys"
                    : fmt::format("ERR a script on consensus keys cannot use '{}'", what.name));

@@ -137,6 +137,20 @@ bool keyspace::is_surely_visible(std::size_t index) const {
     return noted.types > 0 && (!noted.is_indexed || waiting_.time_of(index) > clock_.now());
 }
 
+std::optional<std::size_t> keyspace::memory_of(std::string_view key, crdt::heap_meter meter) const {
+    // The entries in the store's indexes, as the node counts them for its memory limit.
+    constexpr std::size_t index_bytes = 56;
+    const phoenix::replication::stored_object* const object = objects_.find_object(type_, key);
+    if (object == nullptr || object->is_removed() || !at(object->index()).is_visible) {
+        return std::nullopt;
+    }
+    if (object->is_packed()) {
+        return index_bytes + object->block_bytes();
+    }
+    return index_bytes + crdt::heap_meter::block(object->block_bytes() + key.size()) +
+           object->heap_bytes(meter);
+}
+
 keyspace::item keyspace::at(std::size_t index) const {
     // Callers visit the indices in order, but after many deletions, successive keys can lie anywhere in memory. So
     // prefetch a later key, and avoid reading the current value if possible.

@@ -17,6 +17,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -115,6 +116,9 @@ public:
         const phoenix::replication::stored_object* const found = objects_.find_object(type_, key);
         return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
     }
+
+    /// Estimates the memory of a key; nothing if it is not visible. Neither unpacks the key, nor counts as a read.
+    [[nodiscard]] std::optional<std::size_t> memory_of(std::string_view key, crdt::heap_meter meter) const;
 
     /// The size of the largest command or block that may write, in bytes.
     [[nodiscard]] std::uint64_t write_bytes_max() const noexcept { return objects_.value_limit().bytes_max; }

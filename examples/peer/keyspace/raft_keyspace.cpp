@@ -131,13 +131,21 @@ raft_value raft_value::read(crdt::byte_reader& in) {
 }
 
 std::size_t raft_keyspace::memory_bytes() const {
-    // The nodes of `positions_` and of the records.
-    constexpr std::size_t key_bytes = 64 + crdt::heap_meter::block(32 + sizeof(std::string) + sizeof(record));
     auto next = positions_.begin();
     return crdt::heap_meter().extrapolate(size(), [&](crdt::heap_meter meter, std::size_t /*position*/) {
         const auto& [key, found] = *records().lower_bound(next++->second);
         return key_bytes + meter(key) + meter(found.value);
     });
+}
+
+std::optional<std::size_t> raft_keyspace::memory_of(std::string_view key, crdt::heap_meter meter) const {
+    const raft_value* const found = find(key);
+    if (found == nullptr) {
+        return std::nullopt;
+    }
+    // Uses the sizes of strings, since their capacities differ between the peers that compute a block's reply.
+    const std::string* const text = found->string().written;
+    return key_bytes + key.size() + (text != nullptr ? text->size() : meter(*found));
 }
 
 std::size_t raft_keyspace::bucket_of(std::string_view key) noexcept {

@@ -131,6 +131,9 @@ public:
     /// Estimates the memory of all keys from a sample.
     [[nodiscard]] std::size_t memory_bytes() const;
 
+    /// Estimates the memory of a key; nothing if it is missing.
+    [[nodiscard]] std::optional<std::size_t> memory_of(std::string_view key, crdt::heap_meter meter) const;
+
     // --- Time.
 
     /// The group's own time stops while there is no leader, so the keys ignore it.
@@ -191,6 +194,9 @@ protected:
 
 private:
     static constexpr std::size_t buckets = 4096;
+    /// The memory of a key's nodes in `positions_` and in the records.
+    static constexpr std::size_t key_bytes =
+        64 + crdt::heap_meter::block(32 + sizeof(std::string) + sizeof(record));
 
     [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
     [[nodiscard]] static std::uint64_t position_of(std::string_view key) noexcept;

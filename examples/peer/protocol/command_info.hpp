@@ -3,6 +3,7 @@
 
 #include <peer/protocol/protocol.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -80,7 +81,9 @@ struct command {
     /// count is invalid. Precondition: `first_key` is not 0.
     [[nodiscard]] std::size_t end_of_keys(std::span<const std::string_view> request) const noexcept {
         if (last_key != counted_keys) [[likely]] {
-            return last_key < 0 ? request.size() : static_cast<std::size_t>(last_key) + 1;
+            // MEMORY HELP ends before the position of the key.
+            return last_key < 0 ? request.size()
+                                : std::min(static_cast<std::size_t>(last_key) + 1, request.size());
         }
         const auto first = static_cast<std::size_t>(first_key);
         const auto count = static_cast<std::size_t>(parse_integer(request[first - 1]).value_or(0));

@@ -28,9 +28,11 @@ void time_share::begin() noexcept {
     is_used_up_ = false;
 }
 
-void time_share::read_clock() noexcept {
+net::monotonic_time time_share::read_clock() noexcept {
+    const net::monotonic_time now = loop_.backend().now();
     untimed_units_ = 0;
-    is_used_up_ = loop_.backend().now() >= ends_;
+    is_used_up_ = now >= ends_;
+    return now;
 }
 
 } // namespace resp

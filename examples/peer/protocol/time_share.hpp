@@ -59,6 +59,9 @@ public:
             }
         }
 
+        /// Returns the time, for measuring a request. This accounts for all work so far, so it replaces spend().
+        [[nodiscard]] net::monotonic_time read_clock() noexcept { return all_.read_clock(); }
+
         /// Counts input or output. The size of a reply is not known in advance, so it limits the next requests instead.
         void spend_bytes(std::size_t bytes) noexcept {
             if (const std::size_t units = bytes / bytes_a_unit; units > 0) {
@@ -89,7 +92,7 @@ private:
     }
 
     void begin() noexcept;
-    void read_clock() noexcept;
+    net::monotonic_time read_clock() noexcept;
 
     net::loop& loop_;
     /// Only the client with the permit wakes up in each turn.

@@ -23,6 +23,13 @@ void write_server_metrics(metric_writer& out, executor& run) {
     for (const auto& [kind, count] : run.stats().refusals()) {
         refusals.add({{"command", kind.first}, {"reason", kind.second}}, count);
     }
+    auto scripts = out.counter("phoenix_resp_refused_scripts_total",
+                               "Commands of scripts that were refused because their keys need a flag.");
+    for (const auto& [prefix, refused] : run.stats().refused_scripts()) {
+        scripts.add({{"prefix", prefix}}, refused.count);
+    }
+    out.counter("phoenix_resp_slow_commands_total", "Commands that were added to SLOWLOG.")
+        .add(run.slow_requests().total());
     out.counter("phoenix_resp_connections_total", "Connections of clients that were served.")
         .add(run.connections());
     out.gauge("phoenix_resp_clients", "Connected clients.").add(run.clients().size());

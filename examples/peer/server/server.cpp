@@ -27,6 +27,7 @@
 #include <peer/server/linger.hpp>
 #include <peer/server/reply_backlog.hpp>
 #include <peer/server/request_pool.hpp>
+#include <peer/server/request_timer.hpp>
 
 #include <fmt/format.h>
 
@@ -168,6 +169,7 @@ struct service {
     net::semaphore acl_file{1};
     /// Empty if there is no TLS port.
     std::optional<client_certificates> certificates = {};
+    request_durations durations = {};
 
     [[nodiscard]] bool has_too_much_unread() const noexcept {
         return message_bytes + backlogs.bytes() > options.total_backlog_bytes_max;
@@ -195,6 +197,7 @@ struct service {
         limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
         out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
         entrance.write_metrics(out);
+        durations.write_metrics(out);
     }
 };
 
@@ -362,6 +365,11 @@ private:
         return placed_ != nullptr && placed_->owes_replies();
     }
 
+    [[nodiscard]] std::size_t owed_requests() const noexcept {
+        return (raft_ != nullptr ? raft_->owed_requests() : 0) +
+               (placed_ != nullptr ? placed_->owed_requests() : 0);
+    }
+
     /// The writer for the reply to the current request.
     [[nodiscard]] reply_writer& next_reply() noexcept {
         return owes_raft_replies() ? raft_->deferred() : owes_placed_replies() ? placed_->deferred() : reply_;
@@ -467,6 +475,7 @@ private:
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;
     time_share::user time_{all_.time};
+    request_timer timer_{loop_, time_, all_.durations, all_.run.slow_requests(), state_};
     /// Empty unless the request in progress, together with the block, is large.
     request_pool::reservation room_{all_.requests};
     /// The time that the client has taken for its last `received_bytes_`, which stay below `progress_bytes`.
@@ -644,20 +653,29 @@ net::task<bool> connection::execute() {
             }
         }
         const std::span<const std::string_view> request = requests_.arguments();
-        if (time_.is_contended() && time_.must_wait(units_of(command_of(request), request))) [[unlikely]] {
+        const command* const what = executor::look_up(state_, request);
+        const std::size_t units = units_of(what, request);
+        if (time_.is_contended() && time_.must_wait(units)) [[unlikely]] {
             co_await time_.wait();
         }
         if (message_bytes_ > 0) [[unlikely]] {
             take_messages();
         }
         all_.run.prefetch(requests_.fresh());
-        const bool was_in_block = state_.block != nullptr;
-        const outcome done = all_.run.execute(state_, request, next_reply());
-        // After an EXEC, client_state::last is the last command of the block.
-        const bool has_ended_block = was_in_block && state_.block == nullptr;
-        const std::size_t units = has_ended_block ? time_share::timed_units : units_of(state_.last, request);
+        if (state_.block == nullptr) {
+            timer_.begin(what, units, !has_executed);
+        } else if (what != nullptr && what->has(command_flag::immediate)) {
+            // Even DISCARD takes as long as the block is large.
+            timer_.begin(what, time_share::timed_units, !has_executed);
+        } else {
+            timer_.begin(nullptr, request.size(), !has_executed);
+        }
+        const outcome done = all_.run.execute(state_, what, request, next_reply());
         if (raft_ != nullptr && done.what != outcome::kind::agree) {
             raft_->require_catch_up();
+        }
+        if (done.what != outcome::kind::done) {
+            timer_.note(done.what);
         }
         if (done.what == outcome::kind::place) {
             placed()->accept(request, next_reply());
@@ -667,7 +685,7 @@ net::task<bool> connection::execute() {
                 co_return false;
             }
         }
-        time_.spend(units);
+        timer_.end(request, owed_requests());
         if (reply_.size() >= flush_bytes) {
             const bool has_room = co_await flush();
             if (!has_room) {
@@ -917,6 +935,7 @@ net::task<bool> connection::finish_proposals(request_parser::outcome& next) {
     while (may_read && next == request_parser::outcome::more && requests_.held_bytes() > 0 &&
            requests_.held_bytes() < long_request_bytes) {
         const auto first = co_await net::when_any(read_ahead(), watching_presence(raft_->reply_next(reply_)));
+        timer_.settle(owed_requests());
         may_read = first.index() == 0 && std::get<0>(first) && raft_->owes_replies();
         next = requests_.next();
     }
@@ -939,6 +958,7 @@ net::task<bool> connection::write_owed(Debtor& debtor) {
             co_await wait_for_reader();
         }
         co_await watching_presence(debtor.reply_next(reply_));
+        timer_.settle(owed_requests());
     }
     co_return !state_.login.is_revoked;
 }
