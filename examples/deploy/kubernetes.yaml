@@ -18,6 +18,11 @@ kind: Service
 metadata:
   name: phoenix
 spec:
+  # All connections of a client reach one pod. Otherwise, an EXPIRE on one of them could overtake the INCR on another.
+  sessionAffinity: ClientIP
+  # The longest timeout. It runs from the client's last new connection, even if older ones are still in use.
+  sessionAffinityConfig:
+    clientIP: {timeoutSeconds: 86400}
   selector: {app: phoenix}
   ports:
     - {name: redis, port: 6379}

@@ -164,8 +164,7 @@ public:
     /// Returns null if the keyspace of the placed keys is not open.
     [[nodiscard]] const placed_keys* placed() const noexcept { return placed_; }
 
-    /// Returns the reason why this peer should get no clients, or an empty text.
-    [[nodiscard]] std::string obstacle() {
+    [[nodiscard]] std::string obstacle() override {
         if (const replication::readiness now = readiness_.check(); !now.is_ready()) {
             return to_string(now);
         }
@@ -333,7 +332,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
                   .consensus_prefixes = options.consensus_prefixes,
                   .scripts = options.scripts,
                   .script_overwrite_prefixes = options.script_overwrite_prefixes,
-                  .placed_prefixes = options.placed.prefixes});
+                  .placed_prefixes = options.placed.prefixes,
+                  .advertised_address = options.advertised_address});
     raft_values->run_scripts_with(run);
     if (placed) {
         placed->run_requests_with(run);

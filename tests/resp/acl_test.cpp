@@ -58,7 +58,7 @@ struct office {
 
 bool is_container(const acl_command& entry) {
     constexpr auto all = std::to_array<std::string_view>(
-        {"acl", "client", "config", "latency", "pubsub", "script", "slowlog"});
+        {"acl", "client", "config", "latency", "pubsub", "script", "sentinel", "slowlog"});
     return std::ranges::count(all, entry.name) == 1;
 }
 

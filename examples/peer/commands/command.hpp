@@ -270,6 +270,11 @@ void run_phoenix_conflicts(call& c);
 
 void run_phoenix_presence(call& c);
 
+// --- sentinel_commands.cpp
+
+void run_role(call& c);
+void run_sentinel(call& c);
+
 // --- server_commands.cpp and cluster_commands.cpp
 
 void run_command(call& c);

@@ -7,6 +7,8 @@
 // execute() appends the reply to `reply`. The outcome tells the caller what to do next, such as closing the connection.
 #pragma once
 
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
@@ -81,6 +83,9 @@ public:
     /// on ordinary keys.
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
 
+    /// Returns the reason why this peer should get no clients, or an empty text.
+    [[nodiscard]] virtual std::string obstacle() { return is_loading() ? "loading" : ""; }
+
     /// Returns the text of the error -LOADING, without that code.
     [[nodiscard]] virtual std::string describe_loading() const {
         return "Redis is loading the dataset in memory";
@@ -139,6 +144,8 @@ struct client_state {
     std::uint64_t id = 0;
     int protocol = 2;
     std::string address;
+    /// This peer's end of the connection.
+    net::endpoint local_address;
     std::string name;
     std::string library;
     std::string library_version;
@@ -254,6 +261,8 @@ struct executor_options {
     key_prefixes script_overwrite_prefixes = {};
     /// The keys that only the replicas of their shard store, unless they are consensus keys.
     key_prefixes placed_prefixes = {};
+    /// The address that SENTINEL names instead of client_state::local_address. Port 0 keeps the connection's port.
+    std::optional<net::host_and_port> advertised_address = {};
 
     [[nodiscard]] key_kind kind_of(std::string_view key) const noexcept {
         return consensus_prefixes.matches(key) ? key_kind::consensus

@@ -38,6 +38,14 @@ constexpr std::array<std::string_view, 3> message_words{"message", "pmessage", "
     return channel;
 }
 
+/// Clients take a message on this channel for a sentinel's order to move to another address. A publisher could use it
+/// to collect their passwords.
+void refuse_sentinel_channel(std::string_view channel) {
+    if (channel == "+switch-master") {
+        refuse("ERR the channel +switch-master is reserved for sentinels");
+    }
+}
+
 [[nodiscard]] std::string topic_of(subscription_kind kind, std::string_view name) {
     return kind == subscription_kind::shard ? std::string(shard_channel_prefix).append(name)
                                             : std::string(unreserved(name));
@@ -116,6 +124,7 @@ void count_subscriptions(call& c, subscription_kind kind) {
 } // namespace
 
 std::size_t publish_message(executor& run, std::span<const std::string_view> request) {
+    refuse_sentinel_channel(request[1]);
     replication::pubsub& channels = channels_of(run);
     if (family_of(request[0], "publish") == subscription_kind::channel) {
         return channels.publish(unreserved(request[1]), request[2]);
@@ -126,6 +135,7 @@ std::size_t publish_message(executor& run, std::span<const std::string_view> req
 }
 
 std::size_t count_receivers(executor& run, std::span<const std::string_view> request) {
+    refuse_sentinel_channel(request[1]);
     const subscription_kind kind = family_of(request[0], "publish");
     const std::string topic = topic_of(kind, request[1]);
     if (topic.size() > replication::pubsub::name_bytes_max) {

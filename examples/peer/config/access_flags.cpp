@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <chrono>
 #include <filesystem>
@@ -59,6 +60,38 @@ constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
     return std::chrono::round<std::chrono::milliseconds>(std::chrono::duration<double>(seconds));
 }
 
+/// An empty password is most likely a variable that was not set. A longer one would not fit into AUTH.
+void check_password(std::string_view flag, const std::string& password) {
+    if (password.empty() || password.size() > anonymous_request_limits.bulk_bytes_max ||
+        password.find('\n') != std::string::npos) {
+        throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag,
+                                             anonymous_request_limits.bulk_bytes_max));
+    }
+}
+
+/// Returns one password, or the two of a rotation. More lines suggest that this is the wrong file, whose lines must not
+/// all become passwords.
+[[nodiscard]] std::vector<std::string> read_passwords(const std::string& flag, const std::string& path) {
+    constexpr std::size_t passwords_max = 2;
+    const std::size_t bytes_max = passwords_max * (anonymous_request_limits.bulk_bytes_max + 2);
+    std::string text = read_flag_file(flag, path, bytes_max);
+    text.erase(text.find_last_not_of("\r\n") + 1);
+    std::istringstream lines(text + '\n');
+    std::vector<std::string> passwords;
+    for (std::string line; std::getline(lines, line);) {
+        if (line.ends_with('\r')) {
+            line.pop_back();
+        }
+        check_password(flag, line);
+        passwords.push_back(line);
+    }
+    if (passwords.size() > passwords_max) {
+        throw std::runtime_error(fmt::format("{}: expected one or two passwords, found {} lines in {}", flag,
+                                             passwords.size(), path));
+    }
+    return passwords;
+}
+
 [[nodiscard]] std::string first_port_of(const std::vector<net::endpoint>& addresses) {
     return std::to_string(addresses.empty() ? 0 : addresses.front().port());
 }
@@ -72,7 +105,9 @@ void access_flags::add_to(CLI::App& app) {
     const auto add_number = [&](const char* name, auto& value, const char* help, auto format) {
         bind_number(app, name, value, help, format)->capture_default_str();
     };
-    add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
+    add("--requirepass-file", password_file_,
+        "A file with the password of the default user; during a rotation, with a second one on the next "
+        "line");
     // Configuration files are often shared, and their permissions are not checked.
     add("--requirepass", password_,
         "That password itself, for experiments: all users of the machine can see it. Not allowed in --config")
@@ -89,6 +124,9 @@ void access_flags::add_to(CLI::App& app) {
         ->type_name(integer_or_text)
         ->capture_default_str()
         ->needs(socket);
+    add("--resp-advertise", advertised_address_,
+        "HOST:PORT that SENTINEL names to clients; by default, the address at which they have connected. "
+        "Port 0 replaces only the host");
     CLI::Option* const port = add("--tls-port", tls_ports_,
                                   "[ADDRESS:]PORT at which clients can connect with TLS; may be repeated. "
                                   "Without an address, uses those of --resp")
@@ -114,6 +152,13 @@ void access_flags::add_to(CLI::App& app) {
 
 void access_flags::apply(const CLI::App& app, peer_options& made) const {
     apply_addresses(app, made.ports);
+    if (app.count("--resp-advertise") > 0) {
+        try {
+            made.advertised_address = net::host_and_port::parse(advertised_address_);
+        } catch (const std::system_error& e) {
+            throw std::runtime_error(std::string("--resp-advertise: ") + e.what());
+        }
+    }
     apply_tls(app, made);
     apply_users(app, made);
     made.access.is_protected = protected_mode_ == "yes";
@@ -248,23 +293,22 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
         }
         return;
     }
-    std::string flag = "--requirepass";
-    std::string password = password_;
-    if (app.count("--requirepass-file") > 0) {
-        flag = "--requirepass-file";
-        password = read_flag_file(flag, password_file_, anonymous_request_limits.bulk_bytes_max + 2);
-        password.erase(password.find_last_not_of("\r\n") + 1);
+    if (app.count("--requirepass") > 0) {
+        check_password("--requirepass", password_);
+        made.access.users.push_back(make_default_user(password_));
+    } else if (app.count("--requirepass-file") > 0) {
+        const std::vector<std::string> passwords = read_passwords("--requirepass-file", password_file_);
         made.warn_if_exposed(password_file_);
-    } else if (app.count(flag) == 0) {
-        return;
+        acl_user& user = made.access.users.emplace_back(make_default_user(passwords.front()));
+        if (passwords.size() > 1) {
+            const std::string rule = ">" + passwords.back();
+            user.apply(std::array{std::string_view(rule)});
+            // The second line may also be the short end of one long password that base64 has wrapped.
+            made.announce(net::log_level::warning, "two_passwords",
+                          password_file_ + " has two lines, and each is accepted as a password: remove the "
+                                           "old one once all clients use the new one");
+        }
     }
-    // An empty password is most likely a variable that was not set. A longer one would not fit into AUTH.
-    if (password.empty() || password.size() > anonymous_request_limits.bulk_bytes_max ||
-        password.find('\n') != std::string::npos) {
-        throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag,
-                                             anonymous_request_limits.bulk_bytes_max));
-    }
-    made.access.users.push_back(make_default_user(password));
 }
 
 } // namespace resp

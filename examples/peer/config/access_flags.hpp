@@ -43,6 +43,7 @@ private:
     std::size_t handshakes_max_ = server_options().handshakes_max;
     std::string unix_socket_;
     std::string unix_permissions_ = "700";
+    std::string advertised_address_;
     std::string password_;
     std::string password_file_;
     std::string acl_file_;

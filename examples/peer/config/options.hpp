@@ -78,6 +78,7 @@ struct peer_options {
     std::chrono::seconds client_keepalive{300};
     server_options clients;
     port_options ports;
+    std::optional<phoenix::net::host_and_port> advertised_address; ///< see executor_options
     access_options access;
 
     [[nodiscard]] phoenix::replication::node_options to_node_options() const;

@@ -276,9 +276,10 @@ public:
           reply_(2, all.options.backlog_bytes_max) {
         reply_.share_large_values();
         state_.large = &requests_.large();
+        state_.local_address = peer.socket().local_endpoint();
         // The client of a Unix socket has no address. Redis shows the path of the socket instead.
-        state_.address = address.is_unix() ? std::string(peer.socket().local_endpoint().unix_name()) + ":0"
-                                           : address.to_string();
+        state_.address =
+            address.is_unix() ? std::string(state_.local_address.unix_name()) + ":0" : address.to_string();
         state_.login.is_remote = !is_local_client(address);
         state_.login.source = client_source(address);
         state_.login.disconnect = [this] {
