@@ -63,6 +63,12 @@ groups:
         expr: phoenix_node_fenced == 1
         annotations:
           summary: "{{ $labels.instance }} refuses writes, since a later process has its id"
+      - alert: PhoenixBackupOld
+        # Expects a daily backup, from any peer. The range keeps the time of a peer that is down or has lost its disk.
+        # Silent until the first backup, since a cache may need none.
+        expr: time() - max by (job, namespace) (max_over_time(phoenix_last_backup_timestamp_seconds[1w]) > 0) > 26 * 3600
+        annotations:
+          summary: "The newest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
       - alert: PhoenixPeerDown
         # Concerns the targets that have answered as peers within the last day, whatever the name of their job.
         expr: up == 0 and on (instance, job) count_over_time(phoenix_loop_responsive[1d])

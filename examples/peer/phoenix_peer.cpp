@@ -16,6 +16,7 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/backup/backup_directory.hpp>
 #include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/executor.hpp>
@@ -315,8 +316,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (options.bootstrap_expect == 0) {
         group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
-    raft_frontend consensus(node, group, *raft_values,
-                            options.backups.empty() ? options.data : options.backups, node.admin().members());
+    backup_directory backups(here, node, options.backups, options.data);
+    raft_frontend consensus(node, group, *raft_values, backups, node.admin().members());
     prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
     std::optional<placed_keys> placed;
     if (const std::optional<placed_layout> layout = prefixes.layout()) {

@@ -40,10 +40,27 @@ def case(name, peers, minute, firing, more=()):
     return {"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]}
 
 
+def backup_case(name, firing, *peers):
+    """Each peer has the time of its last backup for each hour. `firing` is the number of alerts after 27 hours."""
+    metric = "phoenix_last_backup_timestamp_seconds"
+    series = [{"series": f'{metric}{{job="tea",instance="{number}"}}', "values": each} for number, each in enumerate(peers)]
+    check = {"expr": 'count(ALERTS{alertname="PhoenixBackupOld",alertstate="firing"}) or vector(0)', "eval_time": "27h",
+             "exp_samples": [{"labels": "{}", "value": firing}]}
+    return {"name": name, "interval": "1h", "input_series": series, "promql_expr_test": [check]}
+
+
 def loading(moved_bytes):
     return [("phoenix_keyspace_shards", 'keyspace="keys",role="loading"', "2x30"),
             ("phoenix_keyspace_copies_total", 'keyspace="keys",event="loaded"', "7x30"),
             ("phoenix_keyspace_moved_bytes_total", 'keyspace="keys"', moved_bytes)]
+
+
+def check_cases(promtool, cases, interval):
+    with tempfile.TemporaryDirectory() as folder:
+        tests = Path(folder) / "tests.yml"
+        tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": interval, "tests": cases}))
+        done = subprocess.run([promtool, "test", "rules", tests], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    expect(done.returncode == 0, f"expected the alerts to pass their tests, found:\n{done.stdout}")
 
 
 def main(*_):
@@ -59,11 +76,13 @@ def main(*_):
                   [("phoenix_keyspace_unavailable_shards", 'keyspace="keys"', "2x30")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
              case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
-    with tempfile.TemporaryDirectory() as folder:
-        tests = Path(folder) / "tests.yml"
-        tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))
-        done = subprocess.run([promtool, "test", "rules", tests], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    expect(done.returncode == 0, f"expected the alerts to pass their tests, found:\n{done.stdout}")
+    check_cases(promtool, cases, "1m")
+    # An evaluation for each minute of a day would take several seconds for each case.
+    check_cases(promtool, [backup_case("no backup yet", 0, "0x30", "0x30"),
+                           backup_case("one peer has a recent backup", 0, "60x30", "0x9 36000x20", "0x30"),
+                           backup_case("the peer with the recent backup is gone", 0, "60x30", "0x9 36000 stale"),
+                           backup_case("backups have stopped", 1, "60x30", "0x30"),
+                           backup_case("the peer with the only backup has lost its disk", 1, "60 0x29")], "1h")
 
 
 if __name__ == "__main__":

@@ -35,8 +35,8 @@ from peers.contents import read_all
 from peers.processes import ENDS_WITH_US, HOST, ROOT, Cluster, Failed, free_ports, within
 from peers.resp import ReplyError
 from plain_frames import Recorder
-from raft_group import ask, start_group, status_of, until_served
-from restore_after_flushall import Admin, until_placed
+from raft_group import Admin, ask, start_group, status_of, until_served
+from restore_after_flushall import until_placed
 
 # The recorded files depend on these values.
 CLUSTER, SECRET = "baseline", "the secret of the recorded baselines"
@@ -234,8 +234,7 @@ def record_cluster(given, folder):
             expect_contents(peer, contents)
         save(folder / "keys.json", contents)
         save(folder / "revisions.json", revisions_of(peers[0], contents))
-        Admin(given).expect(0, "consensus keys", "backup", "all", at=peers[0])
-        shutil.move(peers[0].data / "backup-all", folder / "backup.bin")
+        Admin(given).expect(0, "consensus keys", "backup", folder / "backup.bin", at=peers[0])
         for peer in peers:
             peer.kill()
         pack(folder / "directories.tar.xz", [peer.data for peer in peers])
@@ -282,8 +281,7 @@ def check_backup(given, folder):
         peer, = start_group(cluster, size=1, options=(*PLACED, "--metrics", f"{HOST}:{port}"))
         peer.metrics = port
         until_placed([peer])
-        shutil.copy(folder / "backup.bin", peer.data / "backup-all")
-        admin.expect(0, "restored", "restore", "all", at=peer)
+        admin.expect(0, "restored", "restore", folder / "backup.bin", at=peer)
         # A consensus key with a deadline may be a lock, and is never restored.
         expect_contents(peer, {key: value for key, value in load(folder / "keys.json").items()
                                if not (key.startswith("raft:") and value[2])})

@@ -22,8 +22,7 @@ from full_memory import info
 from judge import expect, say
 from peers.processes import Cluster, free_ports, within
 from peers.resp import ReplyError, encode
-from raft_group import ask, until_served
-from restore_after_flushall import Admin
+from raft_group import Admin, ask, until_served
 
 RATIO_MAX = 1.3
 # Each kind gives the command for the n-th write through a peer.
@@ -158,10 +157,10 @@ class Trial:
         self.until_all_have(count)
         self.measure("its departure")
 
-        self.admin.expect(0, "Saved", "backup", "night", at=one)
+        self.admin.expect(0, "Saved", "backup", self.cluster.folder / "night", at=one)
         self.measure("a backup")
         self.flush()
-        self.admin.expect(0, " restored, 0 present", "restore", "night", at=one)
+        self.admin.expect(0, " restored, 0 present", "restore", self.cluster.folder / "night", at=one)
         self.until_all_have(count)
         self.measure("its restore")
 

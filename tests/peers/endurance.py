@@ -123,11 +123,11 @@ class Faults:
 
     def restore_prefixes(self):
         peer, other = self.victims(2)
-        self.members.admin(peer, "backup", "endurance", "--overwrite")
+        self.members.admin(peer, "backup", self.members.backup, "--overwrite")
         until(lambda: other.ask("DEL", *SAVED) is not None, "the saved keys to be deleted")
         until(lambda: not any(each.ask("EXISTS", *SAVED) for each in self.peers), "all peers to lose the saved keys")
         for prefix in PREFIXES:
-            self.members.admin(peer, "restore", "endurance", "--prefix", prefix)
+            self.members.admin(peer, "restore", self.members.backup, "--prefix", prefix)
         return f"{len(SAVED)} keys at {peer.name}"
 
     def rolling_restart(self):
@@ -214,10 +214,10 @@ class Run:
 
     def restore_everything(self):
         peer, other = self.faults.victims(2)
-        self.members.admin(peer, "backup", "endurance", "--overwrite")
+        self.members.admin(peer, "backup", self.members.backup, "--overwrite")
         until(lambda: other.ask("FLUSHALL"), "FLUSHALL to succeed")
         until(lambda: not any(each.ask("KEYS", "*") for each in self.peers), "all peers to be empty")
-        self.members.admin(peer, "restore", "endurance")
+        self.members.admin(peer, "restore", self.members.backup)
         self.report("restore_after_flushall", f"at {peer.name}")
         self.check()
 

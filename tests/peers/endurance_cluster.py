@@ -124,6 +124,10 @@ class Members:
         for peer in peers:
             peer.until_ready()
 
+    @property
+    def backup(self):
+        return self.cluster.folder / "backup"
+
     def admin(self, peer, *words):
         run(*ENDS_WITH_US, "timeout", PATIENCE, self.admin_program, *words, f"{peer.address}:{RESP}",
             "--password-file", self.cluster.folder / "password")

@@ -11,7 +11,7 @@ from judge import expect
 from members import expect_error, until
 from peers.processes import Cluster, free_ports
 from peers.resp import ReplyError, encode
-from raft_group import ask, leader_of, until_served
+from raft_group import Admin, ask, leader_of, until_served
 
 LOCKS = ("raft:", "lock.")
 
@@ -147,34 +147,36 @@ def a_change_hides_no_key(peers):
         client.pipeline([("DEL", "a"), ("WAITAOF", 1, 2, 20_000)])
 
 
-def all_keys_can_be_consensus_keys(peers):
+def all_keys_can_be_consensus_keys(peers, admin, folder):
     restart(peers, [""])
     until_open(peers)
-    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "all")
+    admin.expect(0, "Saved", "backup", folder / "all", at=peers[0])
     with peers[1].client() as client:
         client("WATCH", "a", "")
         expect_equal(run_block(client, ("KEYS", "*"), ("FLUSHDB",), ("SET", "a", 4), ("DBSIZE",), ("RANDOMKEY",), ("SCAN", 0)),
                      [["lock.a"], "OK", "OK", 1, "a", ["0", ["a"]]])
 
 
-def a_backup_hides_no_key(peers):
+def a_backup_hides_no_key(peers, admin, folder):
+    def expect_skipped(name, kind):
+        said = admin.expect(1, "SKIPPED", "restore", folder / name, at=peers[0])
+        expect_equal(said.splitlines()[1:], [f"SKIPPED: 1 of {kind}: the prefixes now give the key another kind"])
+
     restart(peers, ["a"])
     until_open(peers)
     until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
-    expect_equal(ask(peers[0], "PHOENIX.BACKUP", "RESTORE", "all")[-1],
-                 ["1 of the consensus keys: the prefixes now give the key another kind"])
+    expect_skipped("all", "the consensus keys")
     ask(peers[0], "SET", "raft:ordinary", 1)
-    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "ordinary")
+    admin.expect(0, "Saved", "backup", folder / "ordinary", at=peers[0])
     with peers[0].client() as client:
         client.pipeline([("DEL", "raft:ordinary"), ("WAITAOF", 1, 2, 20_000)])
     restart(peers, ["a", "raft:"])
     until_open(peers)
     until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
-    expect_equal(ask(peers[0], "PHOENIX.BACKUP", "RESTORE", "ordinary")[-1],
-                 ["1 of type redis_value: the prefixes now give the key another kind"])
+    expect_skipped("ordinary", "type redis_value")
 
 
-def one_round(cluster):
+def one_round(cluster, admin):
     ports = free_ports(3)
     for number, port in enumerate(ports, 1):
         data = cluster.folder / f"data{number}"
@@ -197,14 +199,14 @@ def one_round(cluster):
     peers[1].kill()
     a_minority_gives_no_partial_answer(peers[0])
     a_change_hides_no_key(peers)
-    all_keys_can_be_consensus_keys(peers)
-    a_backup_hides_no_key(peers)
+    all_keys_can_be_consensus_keys(peers, admin, cluster.folder)
+    a_backup_hides_no_key(peers, admin, cluster.folder)
 
 
 def main(given, _):
     for _ in range(given.rounds):
         with Cluster(given.program) as cluster:
-            one_round(cluster)
+            one_round(cluster, Admin(given))
 
 
 if __name__ == "__main__":

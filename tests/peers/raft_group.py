@@ -1,11 +1,25 @@
 """Shared code for the tests of `raft:` keys: a group of peers, and clients that reconnect."""
 
+import subprocess
 import threading
 import time
 
+import judge
 from judge import expect
-from peers.processes import free_ports, within
+from peers.processes import HOST, free_ports, within
 from peers.resp import ReplyError
+
+
+class Admin:
+    def __init__(self, given):
+        self.program = judge.program_beside(given.program, "admin")
+
+    def expect(self, status, text, *words, at=None):
+        command = [self.program, *map(str, words), *([f"{HOST}:{at.port}"] if at else [])]
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+        expect(done.returncode == status and text in done.stdout,
+               f"expected status {status} and '{text}' from {words}, found {done.returncode}:\n{done.stdout}")
+        return done.stdout
 
 
 def start_group(cluster, size=3, options=()):

@@ -14,7 +14,7 @@ import judge
 from judge import expect, say
 from peers.processes import HOST, Cluster, best_of, expect_timely, within
 from peers.resp import ReplyError
-from raft_group import ask, leader_of, start_group, status_of, until_served
+from raft_group import Admin, ask, leader_of, start_group, status_of, until_served
 
 VALUE = "a value that is easy to find on the disk"
 
@@ -169,14 +169,15 @@ def add_to(member, peers):
         until_served(member, "PHOENIX.RAFT", "ADD", peer.number)
 
 
-def lose_all(peers, operator):
-    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "monday")
+def lose_all(peers, operator, admin, folder):
+    admin.expect(0, "Saved", "backup", folder / "monday", at=peers[0])
     fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")
     empty_directories(peers)
     operator.expect(1, "no peer that answers has data", "recover")
     ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
-    expect("tuesday" in refusal_of(peers[0], "PHOENIX.BACKUP", "RESTORE", "tuesday"), "expected a missing backup to be named")
-    until_served(peers[0], "PHOENIX.BACKUP", "RESTORE", "monday")
+    admin.expect(2, "tuesday", "restore", folder / "tuesday", at=peers[0])
+    until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
+    admin.expect(0, "restored", "restore", folder / "monday", at=peers[0])
     add_to(peers[0], peers[1:])
     until_all_vote(peers)
     ask(peers[1], "SET", "raft:last", "2")
@@ -217,7 +218,7 @@ def judge_recovery(given, _):
         say("a copied directory did not vote")
         copy_all(peers, operator)
         say("the group was recovered after all directories were copied")
-        lose_all(peers, operator)
+        lose_all(peers, operator, Admin(given), cluster.folder)
         say("the group was restored from a backup")
         roll_back(peers, operator)
         say("the loss of writes on a volume that was rolled back raised an alarm")

@@ -158,6 +158,7 @@ constexpr std::array entries{
     acl_command{"phoenix.raft|add", operating},
     acl_command{"phoenix.raft|barrier", operating},
     acl_command{"phoenix.raft|bootstrap", operating},
+    acl_command{"phoenix.raft|raise", operating},
     acl_command{"phoenix.raft|recover", operating},
     acl_command{"phoenix.raft|remove", operating},
     acl_command{"phoenix.raft|resolve", operating},

@@ -8,22 +8,12 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
+#include <string>
+#include <utility>
 
 namespace resp {
 
 namespace {
-
-[[nodiscard]] std::string backup_path(const std::string& directory, std::string_view name) {
-    constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
-    if (directory.empty()) {
-        refuse("ERR expected a peer with --data or --backup-directory");
-    }
-    if (name.empty() || name.find_first_not_of(allowed) != std::string_view::npos) {
-        refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));
-    }
-    return fmt::format("{}/backup-{}", directory, name);
-}
 
 [[nodiscard]] replication::restore_options restore_options_in(std::span<const std::string_view> words) {
     replication::restore_options options;
@@ -66,6 +56,49 @@ void reply_restored(const replication::restore_result& done, reply_writer& reply
     }
 }
 
+using backup_transfer = std::unique_ptr<staged_backup>;
+
+[[nodiscard]] net::task<> begin_download(replication::node& node, staged_backup& staged, bool allows_partial,
+                                         reply_writer& reply) {
+    const replication::backup_options options{.allows_partial = allows_partial};
+    const replication::backup_summary saved = co_await replication::write_backup(node, staged.path, options);
+    staged.file = co_await net::file::open(staged.path);
+    staged.saved = staged_backup::download{saved.bytes, saved.time, saved.omitted.empty()};
+    reply_summary(saved, reply);
+}
+
+[[nodiscard]] net::task<> continue_download(staged_backup& staged, reply_writer& reply) {
+    std::string chunk(backup_chunk_bytes, '\0');
+    const std::span<std::byte> room = std::as_writable_bytes(std::span(chunk));
+    const std::size_t bytes = co_await staged.file->read_at(staged.position, room);
+    staged.position += bytes;
+    reply.bulk(std::string_view(chunk).substr(0, bytes));
+}
+
+[[nodiscard]] net::task<> end_download(staged_backup& staged, reply_writer& reply) {
+    if (staged.position != staged.saved->bytes) {
+        refuse(fmt::format("ERR expected all {} bytes of the backup to be read, found {}",
+                           staged.saved->bytes, staged.position));
+    }
+    if (staged.saved->is_complete) {
+        co_await staged.owner.record_delivery(staged.saved->time);
+    }
+    reply.ok();
+}
+
+[[nodiscard]] net::task<> continue_upload(staged_backup& staged, std::string_view chunk,
+                                          reply_writer& reply) {
+    if (!staged.file) {
+        const net::file_options writing{.access = net::file_access::read_write,
+                                        .creation = net::file_creation::must_be_new,
+                                        .permissions = 0600};
+        staged.file = co_await net::file::open(staged.path, writing);
+    }
+    co_await staged.file->write_at(staged.position, chunk);
+    staged.position += chunk.size();
+    reply.ok();
+}
+
 } // namespace
 
 void run_phoenix_backup(call& c) {
@@ -75,37 +108,42 @@ void run_phoenix_backup(call& c) {
     c.then.what = outcome::kind::agree;
 }
 
-phoenix::net::task<> answer_backup(replication::node& node, std::string directory,
-                                   std::span<const std::string_view> request, reply_writer& reply) {
-    const bool saves = equals_nocase(request[1], "save");
-    const auto count_words = [request](std::string_view word) {
-        return std::ranges::count_if(request.subspan(3),
-                                     [word](std::string_view each) { return equals_nocase(each, word); });
+net::task<> answer_backup(replication::node& node, backup_directory& directory, backup_transfer& transfer,
+                          std::span<const std::string_view> request, reply_writer& reply) {
+    // Only a step that succeeds gives the transfer back, so no later one can continue behind a gap.
+    backup_transfer staged = std::move(transfer);
+    const std::span<const std::string_view> rest = request.subspan(3);
+    const auto is_step = [request](std::string_view subcommand, std::string_view step) {
+        return equals_nocase(request[1], subcommand) && equals_nocase(request[2], step);
     };
-    const bool overwrites = count_words("overwrite") > 0;
-    if (saves ? count_words("overwrite") + count_words("partial") + 3 != std::ssize(request)
-              : !equals_nocase(request[1], "restore")) {
-        refuse("ERR expected PHOENIX.BACKUP SAVE name [OVERWRITE] [PARTIAL], or RESTORE name [PREFIX text] "
-               "[OVERWRITE]");
-    }
-    const std::string path = backup_path(directory, request[2]);
-    const std::vector<std::string> present = co_await phoenix::net::list_directory(directory);
-    const bool is_there = std::ranges::count(present, path.substr(directory.size() + 1)) > 0;
-    if (saves && is_there && !overwrites) {
-        refuse(fmt::format("ERR {} exists already: choose another name, or ask to overwrite it", path));
-    }
-    if (!saves && !is_there) {
-        refuse(fmt::format("ERR expected the file {} at this peer: give the name without \"backup-\"", path));
-    }
-    if (saves) {
-        const replication::backup_options options{.allows_partial = count_words("partial") > 0};
-        const replication::backup_summary saved = co_await replication::write_backup(node, path, options);
-        reply_summary(saved, reply);
-    } else {
-        const replication::restore_options options = restore_options_in(request.subspan(3));
-        const replication::restore_result done = co_await replication::restore_backup(node, path, options);
+    const bool is_download = staged != nullptr && staged->saved.has_value();
+    const bool is_upload = staged != nullptr && !is_download;
+    const bool allows_partial = rest.size() == 1 && equals_nocase(rest[0], "partial");
+    if (is_step("save", "begin") && (rest.empty() || allows_partial)) {
+        staged = std::make_unique<staged_backup>(directory);
+        co_await begin_download(node, *staged, allows_partial, reply);
+    } else if (is_step("save", "read") && rest.empty() && is_download) {
+        co_await continue_download(*staged, reply);
+    } else if (is_step("save", "end") && rest.empty() && is_download) {
+        co_await end_download(*staged, reply);
+        co_return;
+    } else if (is_step("restore", "write") && rest.size() == 1) {
+        if (!is_upload) {
+            staged = std::make_unique<staged_backup>(directory);
+        }
+        co_await continue_upload(*staged, rest[0], reply);
+    } else if (is_step("restore", "apply") && is_upload) {
+        const replication::restore_options options = restore_options_in(rest);
+        const replication::restore_result done =
+            co_await replication::restore_backup(node, staged->path, options);
         reply_restored(done, reply);
+        co_return;
+    } else {
+        refuse("ERR expected PHOENIX.BACKUP SAVE BEGIN [PARTIAL], SAVE READ and SAVE END, or RESTORE WRITE "
+               "bytes and "
+               "RESTORE APPLY [PREFIX text] [OVERWRITE], in this order on one connection: use phoenix-admin");
     }
+    transfer = std::move(staged);
 }
 
 } // namespace resp

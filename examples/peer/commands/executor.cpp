@@ -150,7 +150,7 @@ constexpr std::array commands{
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_millis>, "generic",
             "Returns when a key expires, in milliseconds since 1970.", run_ttl<unix_millis>},
     command{"phoenix.backup", -3, static_cast<unsigned>(flag::admin), 0, 0, 0, run_phoenix_backup, "cluster",
-            "Saves or restores all keys: SAVE name [PARTIAL], or RESTORE name [PREFIX text] [OVERWRITE]."},
+            "Sends or restores a backup of all keys, for phoenix-admin."},
     command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
             "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",

@@ -459,9 +459,9 @@ parsed_options parse_options(int argc, char** argv) {
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
                    "keys are kept only "
                    "in memory");
-    app.add_option("--backup-directory", made.backups,
-                   "The directory to which backups are saved, and from which they are restored. By default, "
-                   "that of --data")
+    app.add_option(
+           "--backup-directory", made.backups,
+           "The directory that holds a backup while it is sent or received. By default, that of --data")
         ->check(CLI::ExistingDirectory);
     using phoenix::replication::copied_data;
     bind_choice(

@@ -74,13 +74,14 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 
 } // namespace
 
-net::task<> raft_frontend::answer(std::span<const std::string_view> request, reply_writer& reply) {
+net::task<> raft_frontend::answer(std::span<const std::string_view> request,
+                                  std::unique_ptr<staged_backup>& backup, reply_writer& reply) {
     const std::size_t begin = reply.size();
     try {
         if (equals_nocase(request[0], "phoenix.raft")) {
             co_await administer(request, reply);
         } else if (equals_nocase(request[0], "phoenix.backup")) {
-            co_await answer_backup(node_, backups_, request, reply);
+            co_await answer_backup(node_, backups_, backup, request, reply);
         } else if (equals_nocase(request[0], "phoenix.forget")) {
             co_await answer_forget(&node_, request, reply);
         } else {
@@ -120,9 +121,12 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
     } else if (equals_nocase(wanted, "resolve") && has_argument) {
         co_await resolve(request[2], reply);
         co_return;
+    } else if (equals_nocase(wanted, "raise") && has_argument) {
+        co_await raise_revisions(request[2], reply);
+        co_return;
     } else {
         refuse("ERR expected PHOENIX.RAFT STATUS, BOOTSTRAP, ADD id [LEARNER] [PRIORITY n], REMOVE id, "
-               "TRANSFER id, BARRIER, RECOVER, REVISION key or RESOLVE token");
+               "TRANSFER id, BARRIER, RECOVER, RAISE number, REVISION key or RESOLVE token");
     }
     reply.ok();
 }
@@ -155,6 +159,20 @@ net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) 
         refuse("ERR expected a token from an UNKNOWN error, such as 12345-7, found " + std::string(token));
     }
     const replication::result<raft::receipt> found = co_await group_.resolve(id);
+    reply_outcome(found, reply);
+}
+
+net::task<> raft_frontend::raise_revisions(std::string_view floor, reply_writer& reply) {
+    // Revisions never fall, so a number near an overflow could not be taken back. Lua and JavaScript count exactly up to
+    // 2^53, and half of that range stays free.
+    constexpr std::int64_t floor_max = std::int64_t{1} << 52;
+    const std::int64_t number = parse_integer(floor).value_or(-1);
+    if (number < 0 || number > floor_max) {
+        refuse(fmt::format("ERR expected a fencing number from 0 to {}", floor_max));
+    }
+    const std::vector<std::byte> entry =
+        raft_keys::raise_request(raft::log_index(static_cast<std::uint64_t>(number))).encode();
+    const replication::result<raft::receipt> found = co_await group_.propose(entry);
     reply_outcome(found, reply);
 }
 

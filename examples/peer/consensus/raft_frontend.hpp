@@ -9,6 +9,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
+#include <peer/backup/backup_directory.hpp>
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_connection.hpp>
 #include <peer/consensus/raft_copies.hpp>
@@ -19,17 +20,15 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 
 namespace resp {
 
 class raft_frontend {
 public:
-    /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
-    /// must outlive this object.
-    raft_frontend(replication::node& node, raft::group group, raft_keys& keys, std::string backups,
+    /// `members` may be null. All other arguments must outlive this object.
+    raft_frontend(replication::node& node, raft::group group, raft_keys& keys, backup_directory& backups,
                   replication::member_service* members)
-        : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members),
+        : node_(node), group_(group), keys_(keys), backups_(backups), members_(members),
           copies_(node.rpc(), group) {}
 
     /// Both arguments must outlive the result.
@@ -37,8 +36,10 @@ public:
         return std::make_unique<raft_connection>(node_, group_, keys_, run, client);
     }
 
-    /// Writes the reply to an administrative command. `request` must stay valid until the task ends.
-    [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
+    /// Writes the reply to an administrative command. `backup` belongs to the connection: see answer_backup(). All
+    /// arguments must stay valid until the task ends.
+    [[nodiscard]] net::task<> answer(std::span<const std::string_view> request,
+                                     std::unique_ptr<staged_backup>& backup, reply_writer& reply);
 
     /// See answer_spanning().
     [[nodiscard]] net::task<> span(const call& request, placed_connection* placed, time_share::user& share) {
@@ -64,12 +65,13 @@ private:
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
     [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
+    [[nodiscard]] net::task<> raise_revisions(std::string_view floor, reply_writer& reply);
     void reply_status(reply_writer& reply) const;
 
     replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
-    const std::string backups_;
+    backup_directory& backups_;
     replication::member_service* members_;
     raft_copies copies_;
 };

@@ -464,6 +464,8 @@ private:
     reply_writer reply_;
     /// Null until the client uses a consensus key.
     std::unique_ptr<raft_connection> raft_;
+    /// Null unless the client is fetching or sending a backup.
+    std::unique_ptr<staged_backup> backup_;
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;
     time_share::user time_{all_.time};
@@ -902,7 +904,7 @@ net::task<> connection::agree(outcome::kind what) {
         const call request{{requests_.arguments(), reply_}, all_.run, state_};
         co_await watching_presence(all_.consensus->span(request, placed(), time_));
     } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
-        co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
+        co_await watching_presence(all_.consensus->answer(requests_.arguments(), backup_, reply_));
     } else {
         if (raft_ == nullptr) {
             raft_ = all_.consensus->connect(all_.run, state_);

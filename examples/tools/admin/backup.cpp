@@ -2,54 +2,269 @@
 #include <phoenix/replication/backup.hpp>
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/when_any.hpp>
 
 #include "commands.hpp"
+#include <peer/backup/backup_command.hpp>
+#include <peer/protocol/scope_guard.hpp>
+#include <peer/protocol/timeout.hpp>
 #include <tools/resp_client/client.hpp>
 #include <tools/resp_client/login_flags.hpp>
 
+#include <cerrno>
 #include <chrono>
+#include <csignal>
+#include <cstdint>
+#include <cstdlib>
 #include <ctime>
+#include <filesystem>
 #include <iomanip>
 #include <iostream>
 #include <memory>
+#include <optional>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
+
+#include <fcntl.h>
+#include <unistd.h>
 
 namespace admin {
 
 namespace {
 
+namespace net = phoenix::net;
+
 struct backup_arguments {
     resp_client::login_options login;
-    std::string name;
+    std::string path;
     std::string address;
     std::string prefix;
     bool overwrites = false;
     bool allows_partial = false;
+
+    [[nodiscard]] bool uses_pipe() const noexcept { return path == "-"; }
 };
 
-[[nodiscard]] std::shared_ptr<backup_arguments> add_backup_arguments(CLI::App& command) {
+[[nodiscard]] std::shared_ptr<backup_arguments> add_backup_arguments(CLI::App& command,
+                                                                     const std::string& stream) {
     auto options = std::make_shared<backup_arguments>();
-    command
-        .add_option("NAME", options->name,
-                    "Stands for backup-NAME in the peer's --backup-directory or --data")
-        ->required();
+    command.add_option("FILE", options->path, "The backup, on this machine, or - for " + stream)->required();
     command.add_option("ADDRESS", options->address, "The HOST:PORT at which any peer serves clients")
         ->required();
     resp_client::add_login_flags(command, options->login);
     return options;
 }
 
-resp_client::reply ask_for_backup(const backup_arguments& options, const std::vector<std::string>& request) {
+// --- The peer. A transfer has one connection, since the next one might reach another peer.
+
+constexpr std::chrono::seconds backup_login_timeout{30};
+constexpr std::chrono::seconds backup_chunk_timeout = std::chrono::minutes(5);
+/// The time for which a peer may save or restore.
+constexpr std::chrono::seconds backup_work_timeout = std::chrono::hours(24);
+
+/// Awaits an exchange with the peer. All errors begin with its address.
+template <class Result>
+[[nodiscard]] net::task<Result> await_peer(std::string address, net::task<Result> exchange,
+                                           std::chrono::seconds timeout) {
+    try {
+        std::optional<Result> found = co_await resp::try_within(std::move(exchange), timeout);
+        if (!found) {
+            throw std::runtime_error("no answer within " + std::to_string(timeout.count()) + " s");
+        }
+        co_return std::move(*found);
+    } catch (const std::runtime_error& e) {
+        throw std::runtime_error(address + ": " + e.what());
+    }
+}
+
+struct backup_peer {
+    /// Sends one step of PHOENIX.BACKUP.
+    [[nodiscard]] net::task<resp_client::reply> ask(std::vector<std::string> step,
+                                                    std::chrono::seconds timeout) {
+        step.insert(step.begin(), "PHOENIX.BACKUP");
+        return await_peer(address, link.ask(std::move(step)), timeout);
+    }
+
+    std::string address;
+    resp_client::connection link;
+};
+
+using backup_procedure = net::task<exit_code> (*)(backup_peer& peer, const backup_arguments& options);
+
+[[nodiscard]] net::task<exit_code> run_with_peer(backup_procedure procedure,
+                                                 const backup_arguments& options) {
     // The error does not quote the word, which may be a misplaced password.
     if (!resp_client::is_address(options.address)) {
         throw std::runtime_error("ADDRESS: expected HOST:PORT, [IPV6]:PORT or unix:PATH");
     }
-    phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});
-    const resp_client::connector login = here.run(resp_client::connector::make(options.login));
-    return login.ask(options.address, request, std::chrono::hours(24));
+    const resp_client::connector login = co_await resp_client::connector::make(options.login);
+    net::task<resp_client::connection> connecting = login.connect(options.address);
+    resp_client::connection link =
+        co_await await_peer(options.address, std::move(connecting), backup_login_timeout);
+    backup_peer peer{options.address, std::move(link)};
+    co_return co_await procedure(peer, options);
+}
+
+// --- Local files. They may be pipes, which net::file does not support. The loop has no other work, so it may block.
+
+[[noreturn]] void throw_local_error(const char* action, const std::string& name) {
+    const int code = errno;
+    throw std::system_error(code, std::generic_category(), action + name);
+}
+
+void write_chunk(int descriptor, std::string_view chunk, const std::string& name) {
+    while (!chunk.empty()) {
+        if (const ssize_t written = ::write(descriptor, chunk.data(), chunk.size()); written >= 0) {
+            chunk.remove_prefix(static_cast<std::size_t>(written));
+        } else if (errno != EINTR) {
+            throw_local_error("writing ", name);
+        }
+    }
+}
+
+/// Returns fewer than resp::backup_chunk_bytes only at the end of the input.
+[[nodiscard]] std::string read_chunk(int descriptor, const std::string& name) {
+    std::string chunk(resp::backup_chunk_bytes, '\0');
+    for (std::size_t filled = 0; filled < chunk.size();) {
+        if (const ssize_t found = ::read(descriptor, &chunk[filled], chunk.size() - filled); found > 0) {
+            filled += static_cast<std::size_t>(found);
+        } else if (found == 0) {
+            chunk.resize(filled);
+        } else if (errno != EINTR) {
+            throw_local_error("reading ", name);
+        }
+    }
+    return chunk;
+}
+
+void expect_replaceable(const backup_arguments& options) {
+    const std::filesystem::file_status found = std::filesystem::symlink_status(options.path);
+    if (!std::filesystem::exists(found)) {
+        return;
+    }
+    // The rename would replace a link or a device, instead of writing to it.
+    if (!std::filesystem::is_regular_file(found)) {
+        throw std::runtime_error(options.path + ": expected a regular file, or - for standard output");
+    }
+    // After a loss, `backup` in place of `restore` would otherwise destroy the only copy.
+    if (!options.overwrites) {
+        throw std::runtime_error(options.path + " exists already: choose another name, or pass --overwrite");
+    }
+}
+
+// --- The procedures.
+
+/// Lets the peer save a backup, writes it to `descriptor`, and syncs that. Returns the peer's description.
+[[nodiscard]] net::task<resp_client::reply> download_backup(backup_peer& peer, bool allows_partial,
+                                                            int descriptor, std::string name) {
+    std::vector<std::string> step{"SAVE", "BEGIN"};
+    if (allows_partial) {
+        step.emplace_back("PARTIAL");
+    }
+    resp_client::reply saved = co_await peer.ask(step, backup_work_timeout);
+    step = {"SAVE", "READ"};
+    std::uint64_t bytes = 0;
+    for (;;) {
+        const resp_client::reply chunk = co_await peer.ask(step, backup_chunk_timeout);
+        if (chunk.text.empty()) {
+            break;
+        }
+        write_chunk(descriptor, chunk.text, name);
+        bytes += chunk.text.size();
+    }
+    if (std::to_string(bytes) != saved["bytes"].text) {
+        throw std::runtime_error("expected " + resp_client::printable(saved["bytes"].text) +
+                                 " bytes from the peer, found " + std::to_string(bytes));
+    }
+    // EINVAL means a pipe or a socket.
+    if (::fsync(descriptor) != 0 && errno != EINVAL) {
+        throw_local_error("syncing ", name);
+    }
+    co_return saved;
+}
+
+/// Like download_backup(). The file gets its name only once it is durable and verified.
+[[nodiscard]] net::task<resp_client::reply> download_to_file(backup_peer& peer,
+                                                             const backup_arguments& options) {
+    expect_replaceable(options);
+    std::string unfinished = options.path + ".part-XXXXXX";
+    const int descriptor = ::mkstemp(unfinished.data());
+    if (descriptor < 0) {
+        throw_local_error("creating ", options.path);
+    }
+    const resp::scope_guard at_end([&] {
+        ::close(descriptor);
+        ::unlink(unfinished.c_str());
+    });
+    resp_client::reply saved = co_await download_backup(peer, options.allows_partial, descriptor, unfinished);
+    [[maybe_unused]] const phoenix::replication::backup_summary found =
+        co_await phoenix::replication::verify_backup(unfinished);
+    expect_replaceable(options);
+    co_await net::rename_file(unfinished, options.path);
+    const std::string directory = std::filesystem::absolute(options.path).parent_path().string();
+    co_await net::sync_directory(directory);
+    co_return saved;
+}
+
+[[nodiscard]] net::task<exit_code> fetch_backup(backup_peer& peer, const backup_arguments& options) {
+    const std::string name = options.uses_pipe() ? "standard output" : options.path;
+    resp_client::reply saved;
+    if (options.uses_pipe()) {
+        if (::isatty(STDOUT_FILENO) != 0) {
+            throw std::runtime_error("expected a pipe or a file as standard output, found a terminal");
+        }
+        saved = co_await download_backup(peer, options.allows_partial, STDOUT_FILENO, name);
+    } else {
+        saved = co_await download_to_file(peer, options);
+    }
+    const std::vector<std::string> confirmation{"SAVE", "END"};
+    try {
+        [[maybe_unused]] const resp_client::reply ended =
+            co_await peer.ask(confirmation, backup_chunk_timeout);
+    } catch (const std::runtime_error& e) {
+        std::cerr << "phoenix-admin backup: the backup is stored, but the peer's metric may not show it: "
+                  << e.what() << '\n';
+    }
+    std::ostream& report = options.uses_pipe() ? std::cerr : std::cout;
+    report << "Saved " << saved["bytes"].text << " bytes to " << name << ": " << saved["ordinary"].text
+           << " ordinary keys, " << saved["placed"].text << " placed keys"
+           << (saved["groups"].text != "0" ? ", and the consensus keys" : "") << '\n';
+    for (const resp_client::reply& each : saved["omitted"].elements) {
+        report << "NOT SAVED: " << resp_client::printable(each.text) << '\n';
+    }
+    co_return saved["omitted"].elements.empty() ? succeeded : found_problem;
+}
+
+[[nodiscard]] net::task<exit_code> send_backup(backup_peer& peer, const backup_arguments& options) {
+    const std::string name = options.uses_pipe() ? "standard input" : options.path;
+    const int descriptor = options.uses_pipe() ? ::dup(STDIN_FILENO) : ::open(options.path.c_str(), O_RDONLY);
+    if (descriptor < 0) {
+        throw_local_error("opening ", name);
+    }
+    const resp::scope_guard at_end([descriptor] { ::close(descriptor); });
+    for (bool has_more = true; has_more;) {
+        const std::vector<std::string> upload{"RESTORE", "WRITE", read_chunk(descriptor, name)};
+        has_more = upload.back().size() == resp::backup_chunk_bytes;
+        [[maybe_unused]] const resp_client::reply written = co_await peer.ask(upload, backup_chunk_timeout);
+    }
+    // The peer verifies the whole file before it writes a key, so an input that ends early changes nothing.
+    std::vector<std::string> step{"RESTORE", "APPLY", "PREFIX", options.prefix};
+    if (options.overwrites) {
+        step.emplace_back("OVERWRITE");
+    }
+    const resp_client::reply done = co_await peer.ask(step, backup_work_timeout);
+    std::cout << done["restored"].text << " restored, " << done["present"].text << " present, "
+              << done["expired"].text << " expired"
+              << (done["expired"].text != "0" ? " (including all consensus keys with a deadline)\n" : "\n");
+    for (const resp_client::reply& each : done["skipped"].elements) {
+        std::cout << "SKIPPED: " << resp_client::printable(each.text) << '\n';
+    }
+    co_return done["skipped"].elements.empty() ? succeeded : found_problem;
 }
 
 void print_backup_summary(const phoenix::replication::backup_summary& found) {
@@ -77,28 +292,26 @@ void print_backup_summary(const phoenix::replication::backup_summary& found) {
 } // namespace
 
 action define_backup(CLI::App& command) {
-    command.description("Save all keys of a running cluster in one file");
+    command.description("Fetch all keys of a running cluster into one file");
     command.footer("Exit status: 0 on success; 1 if --partial has left data out; 2 after an error.");
-    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command);
-    command.add_flag("--overwrite", options->overwrites, "Replace a backup with the same name");
+    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command, "standard output");
+    command.add_flag("--overwrite", options->overwrites, "Replace FILE if it exists");
     command.add_flag("--partial", options->allows_partial,
                      "Save whatever can be reached, instead of failing");
     return [options] {
-        std::vector<std::string> request{"PHOENIX.BACKUP", "SAVE", options->name};
-        if (options->overwrites) {
-            request.emplace_back("OVERWRITE");
+        net::loop here({.log = {.level = net::log_level::off}});
+        if (options->uses_pipe()) {
+            // A reader that leaves early then causes an error message.
+            (void)std::signal(SIGPIPE, SIG_IGN);
+            return here.run(run_with_peer(&fetch_backup, *options));
         }
-        if (options->allows_partial) {
-            request.emplace_back("PARTIAL");
+        // A signal cancels the task, which removes its unfinished file.
+        const auto first =
+            here.run(net::when_any(net::until_signal(), run_with_peer(&fetch_backup, *options)));
+        if (first.index() == 0) {
+            throw std::runtime_error("interrupted by a signal");
         }
-        const resp_client::reply saved = ask_for_backup(*options, request);
-        std::cout << "Saved backup-" << options->name << " on the machine of " << options->address << ": "
-                  << saved["ordinary"].text << " ordinary keys, " << saved["placed"].text << " placed keys"
-                  << (saved["groups"].text != "0" ? ", and the consensus keys" : "") << '\n';
-        for (const resp_client::reply& each : saved["omitted"].elements) {
-            std::cout << "NOT SAVED: " << resp_client::printable(each.text) << '\n';
-        }
-        return saved["omitted"].elements.empty() ? succeeded : found_problem;
+        return std::get<1>(first);
     };
 }
 
@@ -125,24 +338,12 @@ action define_restore(CLI::App& command) {
     command.description("Write the missing keys of a backup to a running cluster");
     command.footer(
         "Exit status: 0 on success; 1 if keys were skipped; 2 after an error. It can be repeated.");
-    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command);
+    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command, "standard input");
     command.add_option("--prefix", options->prefix, "Restore only the keys that begin with this text");
     command.add_flag("--overwrite", options->overwrites, "Also replace the keys that exist");
     return [options] {
-        std::vector<std::string> request{"PHOENIX.BACKUP", "RESTORE", options->name, "PREFIX",
-                                         options->prefix};
-        if (options->overwrites) {
-            request.emplace_back("OVERWRITE");
-        }
-        const resp_client::reply done = ask_for_backup(*options, request);
-        std::cout << done["restored"].text << " restored, " << done["present"].text << " present, "
-                  << done["expired"].text << " expired"
-                  << (done["expired"].text != "0" ? " (including all consensus keys with a deadline)\n"
-                                                  : "\n");
-        for (const resp_client::reply& each : done["skipped"].elements) {
-            std::cout << "SKIPPED: " << resp_client::printable(each.text) << '\n';
-        }
-        return done["skipped"].elements.empty() ? succeeded : found_problem;
+        net::loop here({.log = {.level = net::log_level::off}});
+        return here.run(run_with_peer(&send_backup, *options));
     };
 }
 

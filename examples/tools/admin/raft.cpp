@@ -27,6 +27,8 @@ namespace net = phoenix::net;
 struct raft_arguments {
     login_options login;
     std::vector<std::string> addresses;
+    /// The argument of `raise`. The peer checks it.
+    std::string floor;
 };
 
 constexpr std::chrono::seconds status_timeout = 3s;
@@ -235,6 +237,7 @@ void recover(const connector& login, const survey& found) {
               << "Next, for each of the other peers, including lost ones that come back:\n"
               << "  1. Stop it, and remove the directory `raft` from its --data directory.\n"
               << "  2. Start it, and send PHOENIX.RAFT ADD with its id to " << best.address << ".\n"
+              << "Fencing numbers of lost writes can occur again: use `phoenix-admin raft raise`.\n"
               << "Never start lost peers with their old directories: they could form a second group.\n";
 }
 
@@ -254,6 +257,11 @@ exit_code manage_group(const std::string& verb, const raft_arguments& options) {
     expect_addresses(addresses);
     if (verb == "status") {
         return show_status(survey(login, addresses));
+    }
+    if (verb == "raise") {
+        login.ask(addresses.front(), {"PHOENIX.RAFT", "RAISE", options.floor}, 30s);
+        std::cout << "All new fencing numbers exceed " << options.floor << '\n';
+        return succeeded;
     }
     recover(login, survey(login, addresses));
     return succeeded;
@@ -277,6 +285,15 @@ action define_raft(CLI::App& command) {
                                  "If no peer can apply an entry, their leader continues without it")}) {
         each->fallthrough()->add_option("ADDRESS", options->addresses, "All peers")->required();
     }
+    CLI::App* const raising = command.add_subcommand(
+        "raise",
+        "Let all new fencing numbers exceed NUMBER, as after the loss of writes. It never lowers them");
+    raising->fallthrough()->add_option("NUMBER", options->floor, "At most 2^52")->required();
+    raising
+        ->add_option_function<std::string>(
+            "ADDRESS", [options](const std::string& address) { options->addresses = {address}; },
+            "Any member of the group")
+        ->required();
     command.require_subcommand(1);
     return [options, &command] {
         try {
