@@ -151,22 +151,21 @@ def restore_into_a_new_cluster(given, admin, backup, fence):
         admin.expect(0, f"{KEYS} restored", "restore", night, at=peer)
         expect_restored(peer)
         say("a new cluster has the keys, and higher fencing numbers")
-        fencing_numbers_can_be_raised(admin, peer)
 
 
-def fencing_numbers_can_be_raised(admin, peer):
-    def next_number():
-        until_served(peer, "SET", "raft:lock", "eve")
-        return ask(peer, "PHOENIX.RAFT", "REVISION", "raft:lock")
+def next_fencing_number(peer):
+    until_served(peer, "SET", "raft:lock", "eve")
+    return ask(peer, "PHOENIX.RAFT", "REVISION", "raft:lock")
 
+
+def fencing_numbers_can_only_be_raised(admin, peer):
     admin.expect(0, "exceed 1000000", "raft", "raise", 1_000_000, at=peer)
-    expect(1_000_000 < (raised := next_number()) < 1_000_100, f"expected a number just above 1000000, found {raised}")
+    raised = next_fencing_number(peer)
     admin.expect(0, "exceed 5", "raft", "raise", 5, at=peer)
     for number in 2**52 + 1, 2**64 + 5, "1e9":
         admin.expect(1, "expected a fencing number from 0 to", "raft", "raise", number, at=peer)
-    peer.kill()
-    peer.start().ready()
-    expect(raised < (later := next_number()) < 1_000_100, f"expected a number just above {raised}, found {later}")
+    later = next_fencing_number(peer)
+    expect(1_000_000 < raised < later < 1_000_100, f"expected rising numbers just above 1000000, found {raised} and {later}")
 
 
 def staged_files(peer):
@@ -218,8 +217,8 @@ def a_backup_passes_through_pipes(admin, peer, values):
     until(lambda: not staged_files(peer), "the staged files to be removed")
 
 
-def a_restart_keeps_only_the_time(peer):
-    delivered, foreign = last_backup(peer), peer.data / ".backup-loopback-11.1"
+def a_restart_removes_only_staged_files(peer):
+    fence, delivered, foreign = next_fencing_number(peer), last_backup(peer), peer.data / ".backup-loopback-11.1"
     with peer.client() as client:
         client("PHOENIX.BACKUP", "RESTORE", "WRITE", "tea")
         peer.kill()
@@ -227,6 +226,7 @@ def a_restart_keeps_only_the_time(peer):
     foreign.touch() # peers may share a directory
     peer.start().ready()
     expect_equal((staged_files(peer), last_backup(peer)), ([foreign.name], delivered))
+    expect(next_fencing_number(peer) > fence, "expected the fencing numbers to stay raised")
 
 
 def the_right_to_save_allows_no_restore(peer):
@@ -259,39 +259,38 @@ def the_cron_job_keeps_the_last_files(admin, peer, folder):
     admin.expect(0, "An intact backup", "verify", folder / kept[-1])
 
 
-def transfers(given, admin):
+def the_saved_copy_does_not_count_against_the_memory_limit(admin, peer, full):
+    with peer.client() as client:
+        number = 0
+        while int(re.search(r"used_memory:(\d+)", client("INFO", "memory"))[1]) < 52 << 20:
+            client.pipeline([("SET", f"raft:{(number := number + 1)}", "x" * 100_000) for _ in range(10)])
+        admin.expect(0, "the consensus keys", "backup", full, at=peer)
+        client("DEL", "raft:7")
+        admin.expect(0, "1 restored", "restore", full, at=peer)
+
+
+def check_single_peer(given, admin):
     with Cluster(given.program) as cluster:
         port, = free_ports(1)
-        peer, = start_group(cluster, size=1, options=("--metrics", f"{HOST}:{port}"))
+        peer, = start_group(cluster, size=1, options=("--memory-max", "64MiB", "--metrics", f"{HOST}:{port}"))
         peer.metrics = port
+        diskless = cluster.add(2, free_ports(1)[0], [], cluster="diskless").start()
         values = {f"k{number}": os.urandom(10_000).hex() for number in range(30)}
         ask(peer, "MSET", *(word for pair in values.items() for word in pair))
         an_abandoned_transfer_leaves_nothing(peer)
         a_backup_passes_through_pipes(admin, peer, values)
         the_cron_job_keeps_the_last_files(admin, peer, cluster.folder / "job")
-        a_restart_keeps_only_the_time(peer)
+        fencing_numbers_can_only_be_raised(admin, peer)
+        a_restart_removes_only_staged_files(peer)
         the_right_to_save_allows_no_restore(peer)
-        diskless = cluster.add(2, free_ports(1)[0], [], cluster="diskless").start().ready()
-        admin.expect(2, "--data or --backup-directory", "backup", cluster.folder / "none", at=diskless)
+        admin.expect(2, "--data or --backup-directory", "backup", cluster.folder / "none", at=diskless.ready())
         say("backups pass through pipes, and leave only their time at the peer")
-
-
-def the_saved_copy_does_not_count_against_the_memory_limit(given, admin):
-    with Cluster(given.program) as cluster:
-        peer, = start_group(cluster, size=1, options=("--memory-max", "64MiB"))
-        with peer.client() as client:
-            number = 0
-            while int(re.search(r"used_memory:(\d+)", client("INFO", "memory"))[1]) < 52 << 20:
-                client.pipeline([("SET", f"raft:{(number := number + 1)}", "x" * 100_000) for _ in range(10)])
-            admin.expect(0, "the consensus keys", "backup", cluster.folder / "full", at=peer)
-            client("DEL", "raft:7")
-            admin.expect(0, "1 restored", "restore", cluster.folder / "full", at=peer)
+        the_saved_copy_does_not_count_against_the_memory_limit(admin, peer, cluster.folder / "full")
 
 
 def main(given, _):
     admin = Admin(given)
-    transfers(given, admin)
-    the_saved_copy_does_not_count_against_the_memory_limit(given, admin)
+    check_single_peer(given, admin)
     for _ in range(given.rounds):
         restore_into_a_new_cluster(given, admin, *restore_with_a_straggler(given, admin))
 
