@@ -56,7 +56,10 @@ void reply_restored(const replication::restore_result& done, reply_writer& reply
     }
 }
 
-using backup_transfer = std::unique_ptr<staged_backup>;
+[[nodiscard]] bool is_backup_step(std::span<const std::string_view> request, std::string_view subcommand,
+                                  std::string_view step) {
+    return equals_nocase(request[1], subcommand) && equals_nocase(request[2], step);
+}
 
 [[nodiscard]] net::task<> begin_download(replication::node& node, staged_backup& staged, bool allows_partial,
                                          reply_writer& reply) {
@@ -108,31 +111,29 @@ void run_phoenix_backup(call& c) {
     c.then.what = outcome::kind::agree;
 }
 
-net::task<> answer_backup(replication::node& node, backup_directory& directory, backup_transfer& transfer,
-                          std::span<const std::string_view> request, reply_writer& reply) {
+net::task<> answer_backup(replication::node& node, backup_directory& directory,
+                          std::unique_ptr<staged_backup>& transfer, std::span<const std::string_view> request,
+                          reply_writer& reply) {
     // Only a step that succeeds gives the transfer back, so no later one can continue behind a gap.
-    backup_transfer staged = std::move(transfer);
+    std::unique_ptr<staged_backup> staged = std::move(transfer);
     const std::span<const std::string_view> rest = request.subspan(3);
-    const auto is_step = [request](std::string_view subcommand, std::string_view step) {
-        return equals_nocase(request[1], subcommand) && equals_nocase(request[2], step);
-    };
     const bool is_download = staged != nullptr && staged->saved.has_value();
     const bool is_upload = staged != nullptr && !is_download;
     const bool allows_partial = rest.size() == 1 && equals_nocase(rest[0], "partial");
-    if (is_step("save", "begin") && (rest.empty() || allows_partial)) {
+    if (is_backup_step(request, "save", "begin") && (rest.empty() || allows_partial)) {
         staged = std::make_unique<staged_backup>(directory);
         co_await begin_download(node, *staged, allows_partial, reply);
-    } else if (is_step("save", "read") && rest.empty() && is_download) {
+    } else if (is_backup_step(request, "save", "read") && rest.empty() && is_download) {
         co_await continue_download(*staged, reply);
-    } else if (is_step("save", "end") && rest.empty() && is_download) {
+    } else if (is_backup_step(request, "save", "end") && rest.empty() && is_download) {
         co_await end_download(*staged, reply);
         co_return;
-    } else if (is_step("restore", "write") && rest.size() == 1) {
+    } else if (is_backup_step(request, "restore", "write") && rest.size() == 1) {
         if (!is_upload) {
             staged = std::make_unique<staged_backup>(directory);
         }
         co_await continue_upload(*staged, rest[0], reply);
-    } else if (is_step("restore", "apply") && is_upload) {
+    } else if (is_backup_step(request, "restore", "apply") && is_upload) {
         const replication::restore_options options = restore_options_in(rest);
         const replication::restore_result done =
             co_await replication::restore_backup(node, staged->path, options);
