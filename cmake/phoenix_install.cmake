@@ -28,11 +28,23 @@ install(CODE "
   endforeach()" ALL_COMPONENTS)
 install(TARGETS phoenix_options ${libraries} EXPORT phoenix_targets)
 if(programs)
-  # Programs find shared libraries relative to themselves.
-  file(RELATIVE_PATH library_path "/${CMAKE_INSTALL_BINDIR}" "/${CMAKE_INSTALL_LIBDIR}")
-  set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/${library_path}")
+  if(BUILD_SHARED_LIBS)
+    # Programs find shared libraries relative to themselves.
+    file(RELATIVE_PATH library_path "/${CMAKE_INSTALL_BINDIR}" "/${CMAKE_INSTALL_LIBDIR}")
+    set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/${library_path}")
+  endif()
   install(TARGETS ${programs} COMPONENT programs)
   install(FILES examples/peer/alerts.yml DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix" COMPONENT programs)
+endif()
+# A manual page is made from the program's --help, so the program must run on this machine.
+if(programs AND NOT CMAKE_CROSSCOMPILING)
+  find_package(Python3 REQUIRED COMPONENTS Interpreter)
+  foreach(target IN LISTS programs)
+    set(page "${PROJECT_BINARY_DIR}/$<TARGET_FILE_NAME:${target}>.1.gz")
+    install(CODE "execute_process(COMMAND \"${Python3_EXECUTABLE}\" \"${PROJECT_SOURCE_DIR}/scripts/manual-page\"
+      \"$<TARGET_FILE:${target}>\" \"${page}\" COMMAND_ERROR_IS_FATAL ANY)" COMPONENT programs)
+    install(FILES "${page}" DESTINATION "${CMAKE_INSTALL_MANDIR}/man1" COMPONENT programs)
+  endforeach()
 endif()
 foreach(library IN LISTS libraries)
   phoenix_install_pkg_config(${library})

@@ -3,13 +3,25 @@
 # These files name absolute paths, so only the package has them.
 install(FILES examples/deploy/phoenix-peer.service DESTINATION /lib/systemd/system COMPONENT programs EXCLUDE_FROM_ALL)
 install(FILES examples/deploy/peer.toml DESTINATION /etc/phoenix COMPONENT programs EXCLUDE_FROM_ALL)
-install(FILES LICENSE DESTINATION share/doc/phoenix-peer RENAME copyright COMPONENT programs EXCLUDE_FROM_ALL)
-install(FILES LICENSE DESTINATION share/doc/libphoenix-dev RENAME copyright COMPONENT development EXCLUDE_FROM_ALL)
+
+set(CPACK_PACKAGE_CONTACT "The Phoenix maintainers <phoenix@example.org>" CACHE STRING "The maintainer of the Debian packages")
+
+# Debian requires a copyright file and a changelog in its own format.
+function(phoenix_install_debian_documents package component)
+  set(changelog "${PROJECT_BINARY_DIR}/debian/${package}/changelog")
+  string(TIMESTAMP now "%a, %d %b %Y %H:%M:%S +0000" UTC)
+  file(WRITE "${changelog}" "${package} (${PROJECT_VERSION}) unstable; urgency=medium\n\n"
+    "  * CHANGELOG.md in the sources lists the changes.\n\n -- ${CPACK_PACKAGE_CONTACT}  ${now}\n")
+  install(CODE "execute_process(COMMAND gzip --best --no-name --keep --force \"${changelog}\" COMMAND_ERROR_IS_FATAL ANY)"
+    COMPONENT ${component} EXCLUDE_FROM_ALL)
+  install(FILES cmake/debian/copyright "${changelog}.gz" DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
+endfunction()
+phoenix_install_debian_documents(phoenix-peer programs)
+phoenix_install_debian_documents(libphoenix-dev development)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_VERBATIM_VARIABLES ON)
 set(CPACK_STRIP_FILES ON)
-set(CPACK_PACKAGE_CONTACT "The Phoenix maintainers" CACHE STRING "The maintainer of the Debian packages")
 set(CPACK_RESOURCE_FILE_LICENSE "${PROJECT_SOURCE_DIR}/LICENSE")
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_ALL programs development)
@@ -20,9 +32,11 @@ set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PROGRAMS_DESCRIPTION "A replicated node for Redis clients, and the tools that operate and measure it.")
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SUGGESTS redis-tools)
-# An upgrade keeps the operator's version of the files in this list.
-file(CONFIGURE OUTPUT debian/conffiles CONTENT "/etc/phoenix/peer.toml\n")
-set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA "${PROJECT_BINARY_DIR}/debian/conffiles")
+set(CPACK_DEBIAN_PROGRAMS_PACKAGE_DEPENDS adduser)
+# An upgrade keeps the operator's version of the files that conffiles lists.
+set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+list(TRANSFORM CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA PREPEND "${PROJECT_SOURCE_DIR}/cmake/debian/")
+set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_NAME libphoenix-dev)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SECTION libdevel)

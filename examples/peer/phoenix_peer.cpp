@@ -21,6 +21,7 @@
 #include <peer/commands/executor.hpp>
 #include <peer/commands/heap.hpp>
 #include <peer/commands/operation_commands.hpp>
+#include <peer/config/log_sink.hpp>
 #include <peer/config/options.hpp>
 #include <peer/consensus/prefix_change.hpp>
 #include <peer/consensus/raft_time.hpp>
@@ -408,9 +409,7 @@ int run_program(peer_options options) {
         fit_into_memory(settings, options.memory_max);
     }
     settings.log.level = options.log;
-    if (options.logs_json) {
-        settings.log.sink = replication::json_log_sink({{"node", options.id}});
-    }
+    settings.log.sink = make_log_sink(options.logs_json, options.id);
     net::loop here(settings);
     // Clients choose the keys, so the hash function needs a secret seed.
     std::uint64_t seed = 0;

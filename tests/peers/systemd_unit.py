@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Runs the command of examples/deploy/phoenix-peer.service with the sample configuration, and plays the part of systemd
-on the notification socket. Also checks the unit with systemd-analyze, if that is installed."""
+on the notification socket and for the journal. Also checks the unit with systemd-analyze, if that is installed.
+tests/deployment/systemd.py runs the unit under systemd itself."""
 
+import json
 import os
 import re
 import shutil
@@ -11,7 +13,7 @@ import time
 
 import judge
 from judge import expect, say
-from peers.processes import HOST, ROOT, Cluster, Failed, Process, free_ports
+from peers.processes import HOST, ROOT, Cluster, Failed, Process, free_ports, within
 from raft_group import ask
 
 UNIT = ROOT / "examples/deploy/phoenix-peer.service"
@@ -22,7 +24,7 @@ def verify_unit(cluster):
         return say("systemd-analyze is not installed, so the unit is not verified")
     copy = cluster.folder / UNIT.name
     copy.write_text(UNIT.read_text().replace("/usr/bin/phoenix-peer", cluster.program))
-    done = subprocess.run(["systemd-analyze", "verify", copy], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    done = subprocess.run(["systemd-analyze", "verify", "--man=no", copy], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     # A misspelt key is only a warning. Lines about the machine's other units are ignored.
     findings = [line for line in done.stdout.splitlines() if UNIT.name in line]
     expect(not findings, f"expected systemd-analyze to accept the unit, found {findings}")
@@ -41,12 +43,45 @@ def until_message(manager, key):
     return messages
 
 
+def unit_command(cluster):
+    """Returns the unit's command, with the cluster's folder in place of /etc/phoenix."""
+    config = (UNIT.parent / "peer.toml").read_text()
+    (cluster.folder / "peer.toml").write_text(config.replace("/etc/phoenix", str(cluster.folder)))
+    line = re.search(r"^ExecStart=/usr/bin/phoenix-peer (.*)", UNIT.read_text(), re.M)[1]
+    return [cluster.program, *(word.replace("/etc/phoenix", str(cluster.folder)) for word in line.split())]
+
+
+def check_sample_configuration(cluster):
+    unit_command(cluster)
+    done = subprocess.run([cluster.program, "--config", cluster.folder / "peer.toml", "--check-config"],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    expect(done.returncode == 0, f"expected --check-config to accept the sample configuration, found {done.stdout}")
+
+
+def check_priorities(cluster, log_format, is_journal):
+    """The log file stands for the journal if JOURNAL_STREAM has its device and inode."""
+    log = cluster.folder / f"{log_format}-{is_journal}.log"
+    log.touch()
+    stream = (log if is_journal else cluster.folder).stat()
+    resp, = free_ports(1)
+    # The low limit causes a warning.
+    command = ["prlimit", "--nofile=512", "env", "-C", cluster.folder, f"JOURNAL_STREAM={stream.st_dev}:{stream.st_ino}",
+               *unit_command(cluster), "--resp", f"{HOST}:{resp}", "--metrics", f"{HOST}:0", "--log-format", log_format]
+    peer = Process("the service", command, resp, log).start()
+    cluster.others.append(peer)
+    within(60, lambda: "metrics at" in peer.log_text(), lambda: f"the peer to start, found {peer.log_text()}")
+    peer.kill()
+    for words, priority in (("listens for peers", "<6>"), ("RLIMIT_NOFILE", "<4>")):
+        found = re.findall(rf"^(<\d>)?(.*{words}.*)", peer.log_text(), re.M)
+        expected = priority if is_journal else ""
+        expect([prefix for prefix, _ in found] == [expected], f"expected one line with the prefix {expected!r}, found {found}")
+        expect(log_format == "text" or json.loads(found[0][1])["fields"]["node"] == 1, f"expected the field node, found {found}")
+
+
 def check_notifications(cluster, address):
     listen, resp = free_ports(2)
     other = cluster.add(2, listen, [], cluster="phoenix")
-    line = re.search(r"^ExecStart=/usr/bin/phoenix-peer (.*)", UNIT.read_text(), re.M)[1]
-    flags = [word.replace("/etc/phoenix", str(UNIT.parent)).replace("%d", str(cluster.folder)) for word in line.split()]
-    command = ["env", "-C", cluster.folder, f"NOTIFY_SOCKET={address}", cluster.program, *flags,
+    command = ["env", "-C", cluster.folder, f"NOTIFY_SOCKET={address}", *unit_command(cluster),
                "--resp", f"{HOST}:{resp}", "--metrics", f"{HOST}:0", "--peer", f"{HOST}:{listen}"]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(re.sub("^@", "\0", address))
@@ -70,7 +105,11 @@ def check_notifications(cluster, address):
 def main(given, _):
     with Cluster(given.program) as cluster:
         verify_unit(cluster)
+        check_sample_configuration(cluster)
         check_notifications(cluster, str(cluster.folder / "notify"))
+    for log_format, is_journal in (("text", True), ("json", True), ("text", False)):
+        with Cluster(given.program) as cluster:
+            check_priorities(cluster, log_format, is_journal)
     with Cluster(given.program) as cluster:
         check_notifications(cluster, f"@phoenix-notify-{os.urandom(8).hex()}")
 

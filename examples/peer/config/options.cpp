@@ -4,7 +4,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/telemetry.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/config/access_flags.hpp>
@@ -13,6 +12,7 @@
 #include <peer/config/help.hpp>
 #include <peer/config/host_ordinal.hpp>
 #include <peer/config/link_flags.hpp>
+#include <peer/config/log_sink.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
 #include <peer/server/metrics_server.hpp>
@@ -271,10 +271,10 @@ phoenix::replication::node_options peer_options::to_node_options() const {
 
 void peer_options::announce(net::log_level level, std::string_view event, std::string_view message) const {
     if (logs_json) {
-        phoenix::replication::json_log_sink sink({{"node", id}});
+        const net::log_sink sink = make_log_sink(logs_json, id);
         sink({level, "resp.server", message, std::chrono::system_clock::now(), event});
     } else {
-        std::cerr << "phoenix-peer: " << message << '\n';
+        std::cerr << log_priority(level) << "phoenix-peer: " << message << '\n';
     }
 }
 

@@ -19,6 +19,11 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "tests/deployment"))
+
+from machine import make_root  # noqa: E402
+
 CMAKE_PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(hits LANGUAGES CXX)
 {}
@@ -63,17 +68,6 @@ def try_meson(work):
     run("meson", "setup", work / "build", work, "--buildtype=plain", "--unity=on", "--unity-size=128")
     run("ninja", "-C", work / "build", "-j", len(os.sched_getaffinity(0)), "hits")
     run_isolated(COUNT_TO_TWO.format(work / "build/hits"))
-
-
-def make_root(root):
-    """Makes a minimal root of this system's release, with the same package sources."""
-    release = re.search(r"^VERSION_CODENAME=(\w+)", Path("/etc/os-release").read_text(), re.M)[1]
-    mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {release}").split()[0]
-    run("debootstrap", "--variant=minbase", release, root, mirror)
-    shutil.rmtree(root / "etc/apt")
-    shutil.copytree("/etc/apt", root / "etc/apt")
-    shutil.copy("/etc/hosts", root / "etc/hosts")
-    run("chroot", root, "apt-get", "update")
 
 
 def try_debian(work, build):

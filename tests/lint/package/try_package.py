@@ -1,6 +1,7 @@
 """Installs a build into a temporary folder, and then builds a program that finds this installation with find_package(phoenix)."""
 
 import argparse
+import gzip
 import os
 import re
 import shlex
@@ -33,6 +34,10 @@ def main():
 
     for program in ("phoenix-peer", "phoenix-bench"):
         run(prefix / "bin" / program, "--version")
+    for program, flag in (("peer", "check-config"), ("bench", "sweep"), ("admin", "repair"), ("top", "batch")):
+        page = gzip.decompress((prefix / f"share/man/man1/phoenix-{program}.1.gz").read_bytes()).decode()
+        if f"--{flag}\\fR" not in page.replace("\\-", "-").replace("\\:", ""):
+            sys.exit(f"expected an entry for --{flag} in the manual page of phoenix-{program}")
 
     include = prefix / "include"
     headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.hpp") if "detail" not in path.parts)
