@@ -53,7 +53,7 @@ def check_renewal(machine, install_certificates):
 
 
 def check_socket_and_backup(machine):
-    client = "runuser --user nobody --group phoenix --"
+    client = "env --chdir / runuser --user nobody --group phoenix --"
     expect_equal(machine.run(f"{client} redis-cli -e -s /run/phoenix/peer.sock get tea"), "green",
                  "a member of the group reads over the Unix socket")
     expect_equal(machine.run(f"{client} find /etc/phoenix/secret /etc/phoenix/server.key -readable"), "",
