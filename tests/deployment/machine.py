@@ -125,7 +125,7 @@ class Machine:
         self.expect_running()
         children = subprocess.run(["pgrep", "--parent", str(self.process.pid)], stdout=subprocess.PIPE).stdout
         self.first_process = int(children) if children else None
-        return self.first_process and Path(f"/proc/{self.first_process}/root/run/entered").exists()
+        return self.first_process and Path(f"/proc/{self.first_process}/root", "run/entered").exists()
 
     def run(self, script):
         """Returns the output of a bash script, all of whose commands must succeed."""
