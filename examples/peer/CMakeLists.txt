@@ -9,6 +9,7 @@ else()
   list(FILTER sources EXCLUDE REGEX "^scripts/lua/")
 endif()
 add_library(example_peer STATIC ${sources})
+phoenix_embed_page(example_peer server/page page.html)
 phoenix_batch_by_folder(example_peer)
 target_include_directories(example_peer PUBLIC "${PROJECT_SOURCE_DIR}/examples")
 target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls phoenix::tracing

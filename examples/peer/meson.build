@@ -6,6 +6,8 @@ foreach source : fs.read('sources.txt').strip().split('\n')
     peer_sources += source
   endif
 endforeach
+peer_sources += configure_file(input: 'server/page/page.cpp.in', output: 'peer_page.cpp',
+  configuration: {'page_html': fs.read('server/page/page.html')})
 # Only the headers of toml++ are used: Debian's shared library works with neither libc++ nor a cross-compiler.
 cxx.has_header('toml++/toml.h', required: true)
 example_peer = static_library('example_peer', peer_sources, include_directories: include_directories('..'),

@@ -230,12 +230,15 @@ class Cluster:
         self.peers.append(made)
         return made
 
-    def mesh(self, drivers, resp_ports=None, **more):
-        """Starts peers that all dial each other, and waits until they are ready."""
+    def mesh(self, drivers, resp_ports=None, http_ports=(), **more):
+        """Starts peers that all dial each other, and waits until they are ready. `http_ports` are for --metrics."""
         ports = free_ports(len(drivers))
         for place, driver in enumerate(drivers):
             self.add(place + 1, ports[place], ports[:place] + ports[place + 1:], driver,
                      resp_ports[place] if resp_ports else None, **more)
+        for peer, port in zip(self.peers, http_ports):
+            peer.metrics = port
+            peer.command += ["--metrics", f"{HOST}:{port}"]
         return self.start()
 
     def start(self):

@@ -9,11 +9,12 @@ from collections import Counter
 from pathlib import Path
 
 from peers.contents import comparable, difference, read_all, until_equal
-from peers.processes import Cluster, Failed, free_ports, is_free
+from peers.processes import HOST, Cluster, Failed, free_ports, is_free
 
 FOLDER = Path("/usr/share/common-licenses")
 TEXTS = ("GPL-3", "MPL-2.0", "LGPL-2.1", "GFDL-1.3", "Apache-2.0")
 RESP_PORTS = (7001, 7002, 7003)
+HTTP_PORTS = (9121, 9122, 9123)
 PATIENCE_SECONDS = 30
 SHORT = 4 # in step 2, words with fewer letters than this are removed from the set
 
@@ -192,14 +193,14 @@ def milliseconds(seconds):
     return f"{seconds * 1000:.0f} ms" if seconds < 10 else f"{seconds:.1f} s"
 
 
-def ports():
+def ports(fixed):
     """Returns the fixed ports, or free ones if any of them is in use."""
-    return RESP_PORTS if all(map(is_free, RESP_PORTS)) else free_ports(len(RESP_PORTS))
+    return fixed if all(map(is_free, fixed)) else free_ports(len(fixed))
 
 
 def demonstrate(program, stay):
     with Cluster(program, "demo") as cluster:
-        cluster.mesh(("auto", "asio", "auto"), ports())
+        cluster.mesh(("auto", "asio", "auto"), ports(RESP_PORTS), ports(HTTP_PORTS))
         story = Story(cluster)
         print("Three peers in three processes, linked to each other over TCP; Redis clients connect to "
               + ", ".join(str(peer.port) for peer in cluster.peers) + ".")
@@ -221,8 +222,12 @@ def remain(cluster):
 The peers run until Ctrl-C. In other terminals:
    redis-cli -p {first} INCR word:phoenix
    redis-cli -p {second} GET word:phoenix
-   redis-cli -p {third} PHOENIX.LINK DOWN 1
-   redis-cli -p {third} PHOENIX.STATUS""", flush=True)
+   redis-cli -p {third} PHOENIX.STATUS
+
+The status page is at http://{HOST}:{cluster.peers[0].metrics}/
+Watch it while you cut peer 3 off, and then heal its links:
+   redis-cli -p {third} PHOENIX.LINK DOWN 1; redis-cli -p {third} PHOENIX.LINK DOWN 2
+   redis-cli -p {third} PHOENIX.LINK UP 1; redis-cli -p {third} PHOENIX.LINK UP 2""", flush=True)
     try:
         signal.pause()
     except KeyboardInterrupt:

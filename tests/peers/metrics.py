@@ -85,7 +85,8 @@ def check_output(peer, text):
     promtool("check", "metrics", text=text)
     expect(b"phoenix_node_info" in gzip.decompress(get(peer.metrics, headers={"Accept-Encoding": "gzip"})[1]),
            "expected compressed metrics")
-    expect(get(peer.metrics, "/secret")[0] == 404, "expected no page other than /metrics")
+    expect(get(peer.metrics, "/secret")[0] == 404, "expected an unknown path to be refused")
+    expect(get(peer.metrics, "/")[1] == (ROOT / "examples/peer/server/page/page.html").read_bytes(), "expected the status page")
     expect(get(peer.metrics, "/metrics?a=b")[0] == 200, "expected a query to be ignored")
     with socket.create_connection((HOST, peer.metrics)) as client:
         client.sendall(b"DELETE /metrics HTTP/1.1\r\n\r\n")

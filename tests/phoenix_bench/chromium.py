@@ -97,9 +97,10 @@ class Chromium:
              mobile=width < 600)
         self.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
 
-    def show(self, path):
-        """Opens a file, and waits until it is loaded."""
-        self.complaints, self.loaded, self.page = [], False, path.resolve().as_uri()
+    def show(self, page):
+        """Opens a file (a Path) or a URL, and waits until it is loaded."""
+        self.complaints, self.loaded = [], False
+        self.page = page if isinstance(page, str) else page.resolve().as_uri()
         self("Page.navigate", url=self.page)
         while not self.loaded:
             self.next_message()

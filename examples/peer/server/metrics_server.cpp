@@ -9,6 +9,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/scope_guard.hpp>
+#include <peer/server/status_page.hpp>
 #include <peer/server/waiting_room.hpp>
 
 #include <boost/algorithm/string/find.hpp>
@@ -167,6 +168,8 @@ private:
                                           : http_reply("200 OK", "", text);
             ++scrapes_;
             sent_bytes_ += reply.size();
+        } else if (is_http_get(request, "/")) {
+            reply = status_page_reply();
         } else if (is_http_get(request, "/livez")) {
             reply = co_await probe(&liveness_, "alive");
         } else if (is_http_get(request, "/readyz")) {
