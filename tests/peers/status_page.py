@@ -45,6 +45,7 @@ def open_page(browser, peer):
     """Fails if the previous page has had a script error, broken its policy, or asked another host."""
     errors = [text for text in browser.complaints if "status of 503" not in text]
     expect(not errors, f"expected no complaints of the browser, found {errors}")
+    browser.show("about:blank")  # or a last poll of the previous page would count as a foreign request
     browser.show(f"http://{HOST}:{peer.metrics}/")
 
 
