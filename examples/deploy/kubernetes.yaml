@@ -36,7 +36,9 @@ kind: StatefulSet
 metadata:
   name: phoenix
 spec:
-  replicas: 3
+  # There is no `replicas`, since applying this file again would undo `kubectl scale`. Scale to three once.
+  # Unless the strategy is stated, a pod that is lost during a stuck rollout returns with the broken release.
+  updateStrategy: {type: RollingUpdate}
   serviceName: phoenix-peers
   podManagementPolicy: Parallel
   minReadySeconds: 5
@@ -47,7 +49,8 @@ spec:
       labels: {app: phoenix}
     spec:
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 60
+      # Covers the preStop hook, and the hand-over that follows it.
+      terminationGracePeriodSeconds: 180
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -100,9 +103,14 @@ spec:
             timeoutSeconds: 3
             failureThreshold: 9
           lifecycle:
-            # Lets the service stop sending new clients before the peer closes its port.
+            # The pause lets the service stop sending new clients. The pod then waits while a majority depends on it.
+            # Kubernetes stops it after the hook in any case.
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - sleep 5; phoenix-admin may-stop 127.0.0.1:6379 --wait 120 --password-file /etc/phoenix/password
           # Three times --memory-max: two full sides of a partition merge to twice that limit.
           resources:
             requests: {cpu: 500m, memory: 1536Mi}

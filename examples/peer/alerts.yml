@@ -7,11 +7,22 @@ groups:
         expr: (phoenix_peer_backlog_age_seconds and min_over_time(phoenix_peer_backlog_age_seconds[1m]) > 10) * on (instance, job, peer) group_left (reason) phoenix_peer_lag_reason
         annotations:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}: {{ $labels.reason }}"
-      - alert: PhoenixPeerMissing
-        expr: phoenix_target_missing == 1
+      - alert: PhoenixClusterDown
+        expr: max by (job, area) (phoenix_health_level) == 2
+        for: 30s
+        annotations:
+          summary: "Some requests to {{ $labels.job }} fail, because of its {{ $labels.area }}: run phoenix-admin health"
+      - alert: PhoenixClusterDegraded
+        expr: max by (job, area) (phoenix_health_level) == 1
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} has no link to {{ $labels.address }}"
+          summary: "{{ $labels.job }} has a problem with its {{ $labels.area }}: run phoenix-admin health"
+      - alert: PhoenixNoFailureTolerated
+        # A cluster of one or two peers has never tolerated a failure.
+        expr: min by (job) (phoenix_health_tolerated_failures) == 0 and max by (job) (max_over_time(phoenix_health_tolerated_failures[1d])) > 0
+        for: 10m
+        annotations:
+          summary: "The next failure in {{ $labels.job }} can cost a majority: run phoenix-admin health"
       - alert: PhoenixLinkFlaps
         # If both sides dial, one reconnection can count as two sessions.
         expr: increase(phoenix_link_sessions_total[10m]) > 10
@@ -26,11 +37,6 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} will soon refuse writes"
-      - alert: PhoenixDiskFails
-        expr: phoenix_disk_writable == 0 or phoenix_disk_damaged == 1
-        for: 1m
-        annotations:
-          summary: "The disk of {{ $labels.instance }} is full, has failed, or holds damaged data"
       - alert: PhoenixGcBlocked
         expr: (phoenix_gc_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_gc_blocked{step="collect"}
         annotations:
@@ -44,25 +50,11 @@ groups:
         expr: phoenix_raft_contradicted == 1
         annotations:
           summary: "A Raft leader lacks writes that {{ $labels.instance }} had committed: see phoenix-admin raft status"
-      - alert: PhoenixRaftUnavailable
-        expr: phoenix_raft_groups{state=~"leaderless|failed"} > 0
-        for: 30s
-        annotations:
-          summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"
       - alert: PhoenixShardsStuck
         expr: phoenix_keyspace_shards{role="loading"} > 0 and on (instance, job, keyspace) changes(phoenix_keyspace_moved_bytes_total[5m]) + on (instance, job, keyspace) changes(phoenix_keyspace_copies_total{event="loaded"}[5m]) == 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
-      - alert: PhoenixShardsUnavailable
-        expr: phoenix_keyspace_unavailable_shards > 0
-        for: 1m
-        annotations:
-          summary: "{{ $labels.instance }} reaches no copy of {{ $value }} shards"
-      - alert: PhoenixPeerFenced
-        expr: phoenix_node_fenced == 1
-        annotations:
-          summary: "{{ $labels.instance }} refuses writes, since a later process has its id"
       - alert: PhoenixPeerDown
         # Concerns the targets that have answered as peers within the last day, whatever the name of their job.
         expr: up == 0 and on (instance, job) count_over_time(phoenix_loop_responsive[1d])

@@ -25,6 +25,7 @@
 #include <peer/consensus/prefix_change.hpp>
 #include <peer/consensus/raft_time.hpp>
 #include <peer/server/descriptor_limit.hpp>
+#include <peer/server/health_monitor.hpp>
 #include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
 #include <peer/server/server.hpp>
@@ -149,6 +150,8 @@ public:
 
     [[nodiscard]] heap_limit& heap() noexcept { return heap_; }
 
+    [[nodiscard]] health_monitor& health() noexcept { return health_; }
+
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
     [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override {
@@ -197,6 +200,7 @@ private:
     net::monotonic_time started_;
     replication::readiness_probe readiness_;
     heap_limit heap_;
+    health_monitor health_{loop_, node_};
     bool has_rejoined_ = false;
 };
 
@@ -254,6 +258,7 @@ net::task<> serve_until_stopped(client_ports* doors, executor* run, replication:
 net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
                     net::loop* here, raft_frontend* consensus, node_cluster* around, server_options clients) {
     children.spawn(node->run());
+    children.spawn(around->health().run());
     children.spawn(around->rejoin(run->keys()));
     children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
     children.spawn(release_free_memory(here, &replication::unstable::objects(*node),
@@ -274,7 +279,7 @@ net::task<> serve_metrics(net::loop* here, replication::node* node, node_cluster
         const auto open = [&] {
             const auto obstacle = std::bind_front(&node_cluster::obstacle, around);
             const metrics_server& started =
-                server->emplace(*here, node->admin().metrics(), obstacle, *address, cpus);
+                server->emplace(*here, node->admin().metrics(), obstacle, around->health(), *address, cpus);
             options->announce(net::log_level::info, "metrics_started",
                               "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
         };

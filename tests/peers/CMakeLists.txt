@@ -2,7 +2,7 @@ set_directory_properties(PROPERTIES INCLUDE_DIRECTORIES "")
 # The short versions of the end-to-end tests. They take longer than all other tests, so ctest starts them first.
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
-      admin_leave alerts health pods_in_order systemd_unit
+      admin_leave alerts health verdict pods_in_order systemd_unit
       moving_data restore_after_flushall restore_under_memory_limit refused_commands_leave_no_trace
       raft_expiry_after_day_off copy_joins_production volumes_moved
       locks prefixes recovery garbage_collection metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments

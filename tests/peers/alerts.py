@@ -55,10 +55,14 @@ def main(*_):
              case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
              case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
              case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
-             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixShardsUnavailable": 1},
-                  [("phoenix_keyspace_unavailable_shards", 'keyspace="keys"', "2x30")]),
+             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixClusterDown": 1},
+                  [("phoenix_health_level", 'area="shards"', "2x30")]),
+             case("a pair is healthy", [RUNS] * 2, 20, {},
+                  [("phoenix_health_level", 'area="none"', "0x30"), ("phoenix_health_tolerated_failures", "", "0x30")]),
+             case("a member stays down", [RUNS] * 2, 20, {"PhoenixClusterDegraded": 1, "PhoenixNoFailureTolerated": 1},
+                  [("phoenix_health_level", 'area="members"', "_x4 1x25"), ("phoenix_health_tolerated_failures", "", "1x4 0x25")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
-             case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
+             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
     with tempfile.TemporaryDirectory() as folder:
         tests = Path(folder) / "tests.yml"
         tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))

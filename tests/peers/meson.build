@@ -1,7 +1,7 @@
 # The same tests of phoenix-peer as in CMakeLists.txt.
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
-      'admin_leave', 'alerts', 'health', 'pods_in_order', 'systemd_unit',
+      'admin_leave', 'alerts', 'health', 'verdict', 'pods_in_order', 'systemd_unit',
       'moving_data', 'restore_after_flushall', 'restore_under_memory_limit', 'refused_commands_leave_no_trace',
       'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'top', 'large', 'members',

@@ -171,7 +171,7 @@ def check_id_errors(cluster):
 
 def play(cluster, is_short):
     pods = StatefulSet(cluster)
-    pods.create(range(int(setting(r"replicas: (\d+)"))))
+    pods.create(range(int(setting(r"--bootstrap-expect=(\d+)"))))
     for key in KEYS:
         until_served(pods.pods[0], "SET", key, "tea")
     pods.expect_cluster("the parallel start")

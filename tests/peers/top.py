@@ -68,7 +68,8 @@ def check_cluster(top, cluster):
         client.pipeline([("SET", f"key{number}", "x") for number in range(1500)] + [("WAIT", 2, 0)])
     text = batch(top, [one.port, two.port, three.port])
     expect_line(text, "3 of 3 hosts answer, cluster loopback")
-    expect_line(text, rf"{HOST}:{two.port} +2 +ok +\d+s +1\.5k +\d +[1-9]\d* +\d+% +[\d.]+[KM]iB +- +2$")
+    expect_line(text, "ok: all 3 members are healthy")
+    expect_line(text, rf"{HOST}:{two.port} +2 +open +\d+s +1\.5k +\d +[1-9]\d* +\d+% +[\d.]+[KM]iB +- +2$")
     expect_line(text, r"1 +2 +idle +0us +0 +0B +0% ")
 
     ask(one, "PHOENIX.LINK", "DOWN", 2)
@@ -85,6 +86,7 @@ def check_cluster(top, cluster):
     # A link ends after 5 s of silence, which may begin 1 s before the freeze.
     expect_timely(time.monotonic() - stopped < 4, "expected phoenix-top to end while the frozen peer is still linked")
     expect_line(text, "2 of 4 hosts answer")
+    expect_line(text, "degraded: ")
     expect_line(text, rf"{HOST}:{three.port} +- +timeout +no reply within 1000 ms")
     expect_line(text, rf"{HOST}:{loading.port} +4 +loading ")
     expect_line(text, rf"{HOST}:{nobody} +- +down +connection refused")
@@ -115,9 +117,9 @@ def check_other_servers(top, cluster):
         expect_line(batch(top, [port], status=1, environment={"REDISCLI_AUTH": "wrong"}), r"\S+ +- +error +WRONGPASS")
         (cluster.folder / "password").write_text("sesame\n")
         text = batch(top, [port], "--password-file", cluster.folder / "password")
-        expect_line(text, r"\S+ +7 +ok ")
+        expect_line(text, r"\S+ +7 +open ")
         expect("\x1b" not in text and "nan" not in text, f"expected no escape sequence and no NaN, found {text!r}")
-    expect_line(batch(top, [cluster.peers[0].port], environment={"REDISCLI_AUTH": "any"}), r"\S+ +1 +ok ")
+    expect_line(batch(top, [cluster.peers[0].port], environment={"REDISCLI_AUTH": "any"}), r"\S+ +1 +open ")
     with scripted_server(lambda _: bulk(b"redis_version:7.0.15\r\n")) as redis, \
             scripted_server(lambda _: b"HTTP/1.1 400 Bad Request\r\n\r\n") as web:
         text = batch(top, [redis, web], status=1)
@@ -128,7 +130,7 @@ def check_other_servers(top, cluster):
     starts = iter(range(1, 1000))
     with scripted_server(lambda _: bulk(b"phoenix_id:7\r\nphoenix_incarnation:%d\r\ntotal_commands_processed:%d\r\n"
                                         % (2 * (next(starts),)))) as port:
-        expect_line(batch(top, [port]), r"\S+ +7 +ok +- +0 +- +- ")
+        expect_line(batch(top, [port]), r"\S+ +7 +open +- +0 +- +- ")
 
 
 class Terminal:

@@ -136,6 +136,7 @@ constexpr std::array entries{
     acl_command{"phoenix.conflicts|list", operating},
     acl_command{"phoenix.conflicts|resolve", operating},
     acl_command{"phoenix.forget", operating},
+    acl_command{"phoenix.health", operating},
     acl_command{"phoenix.lag", operating},
     acl_command{"phoenix.link", operating},
     acl_command{"phoenix.link|down", operating},

@@ -405,6 +405,13 @@ void run_phoenix_forget(call& c) {
     c.then.what = outcome::kind::agree;
 }
 
+void run_phoenix_health(call& c) {
+    if (c.client.runs_block) {
+        refuse("ERR PHOENIX.HEALTH is not allowed inside MULTI");
+    }
+    c.then.what = outcome::kind::agree;
+}
+
 void run_phoenix_members(call& c) {
     if (c.client.runs_block) {
         refuse("ERR PHOENIX.MEMBERS is not allowed inside MULTI");

@@ -278,6 +278,7 @@ void run_info(call& c);
 /// Runs LATENCY and SLOWLOG like a Redis server on which both are switched off.
 void run_latency(call& c);
 void run_phoenix_forget(call& c);
+void run_phoenix_health(call& c);
 void run_phoenix_lag(call& c);
 void run_phoenix_link(call& c);
 void run_phoenix_peer(call& c);

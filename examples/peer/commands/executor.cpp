@@ -155,6 +155,8 @@ constexpr std::array commands{
             "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
             "Removes a node that is down from the members: id [FOREVER|ACCEPT-LOSS] [FORCE]."},
+    command{"phoenix.health", -1, administrative, 0, 0, 0, run_phoenix_health, "cluster",
+            "Judges the whole cluster, as JSON or TEXT. With STOP, asks whether this peer may stop."},
     command{"phoenix.lag", 1, administrative, 0, 0, 0, run_phoenix_lag, "cluster",
             "Returns how far each other peer is behind this one, in changes and in time."},
     command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",

@@ -1,5 +1,6 @@
 #include <peer/commands/member_commands.hpp>
 
+#include <phoenix/replication/health.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include <peer/commands/command.hpp>
@@ -137,6 +138,20 @@ net::task<> answer_forget(replication::node* local, std::span<const std::string_
     const replication::result<> found = co_await local->admin().remove_member(
         parsed.node, parsed.kind, replication::member_service::default_timeout, parsed.mode);
     reply_change(found, reply);
+}
+
+net::task<> answer_health(replication::node* local, std::span<const std::string_view> request,
+                          reply_writer& reply) {
+    const bool wants_text = request.size() == 2 && equals_nocase(request[1], "text");
+    if (request.size() == 1 || wants_text) {
+        const replication::cluster_health health = co_await replication::check_health(*local);
+        reply.bulk(wants_text ? to_string(health) : to_json(health));
+    } else if (request.size() == 2 && equals_nocase(request[1], "stop")) {
+        const replication::result<> allowed = co_await replication::request_stop(*local);
+        reply.bulk(allowed ? "OK" : allowed.reason);
+    } else {
+        refuse("ERR expected PHOENIX.HEALTH, PHOENIX.HEALTH TEXT or PHOENIX.HEALTH STOP");
+    }
 }
 
 } // namespace resp

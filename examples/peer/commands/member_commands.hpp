@@ -1,4 +1,4 @@
-// The commands PHOENIX.MEMBERS, which shows and changes a member list that the peers agree on, and PHOENIX.FORGET.
+// The commands about the members: PHOENIX.MEMBERS for a list that the peers agree on, PHOENIX.FORGET and PHOENIX.HEALTH.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -21,6 +21,10 @@ namespace resp {
 
 /// Like answer_members(), for PHOENIX.FORGET.
 [[nodiscard]] net::task<> answer_forget(replication::node* local, std::span<const std::string_view> request,
+                                        reply_writer& reply);
+
+/// Like answer_members(), for PHOENIX.HEALTH.
+[[nodiscard]] net::task<> answer_health(replication::node* local, std::span<const std::string_view> request,
                                         reply_writer& reply);
 
 } // namespace resp

@@ -83,6 +83,8 @@ net::task<> raft_frontend::answer(std::span<const std::string_view> request, rep
             co_await answer_backup(node_, backups_, request, reply);
         } else if (equals_nocase(request[0], "phoenix.forget")) {
             co_await answer_forget(&node_, request, reply);
+        } else if (equals_nocase(request[0], "phoenix.health")) {
+            co_await answer_health(&node_, request, reply);
         } else {
             co_await answer_members(members_, node_, group_, request, reply);
         }

@@ -9,6 +9,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/scope_guard.hpp>
+#include <peer/server/health_monitor.hpp>
 #include <peer/server/waiting_room.hpp>
 
 #include <boost/algorithm/string/find.hpp>
@@ -64,11 +65,11 @@ namespace telemetry = phoenix::replication::telemetry;
 }
 
 /// Each line of `headers` must end in CR LF.
-[[nodiscard]] std::string http_reply(std::string_view status, std::string_view headers,
-                                     std::string_view body) {
-    return fmt::format("HTTP/1.1 {}\r\n{}Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
+[[nodiscard]] std::string http_reply(std::string_view status, std::string_view headers, std::string_view body,
+                                     std::string_view type = "text/plain; version=0.0.4; charset=utf-8") {
+    return fmt::format("HTTP/1.1 {}\r\n{}Content-Type: {}\r\n"
                        "Content-Length: {}\r\nConnection: close\r\n\r\n{}",
-                       status, headers, body.size(), body);
+                       status, headers, type, body.size(), body);
 }
 
 [[nodiscard]] net::loop_options http_loop_options() {
@@ -80,13 +81,13 @@ namespace telemetry = phoenix::replication::telemetry;
 
 } // namespace
 
-/// The constructor, the destructor and complete() run on the program's thread. Everything else runs on `thread_`.
+/// The constructor, the destructor, complete() and deliver() run on the program's thread. Everything else runs on `thread_`.
 class metrics_server::running {
 public:
     /// Listens at `address`, and updates it with the port that the kernel chose.
     running(net::loop& program, telemetry::registry& metrics, std::function<std::string()> obstacle,
-            net::endpoint& address)
-        : program_(program), metrics_{[&metrics] {
+            health_monitor& health, net::endpoint& address)
+        : program_(program), monitor_(health), metrics_{[&metrics] {
               return metrics.collect();
           }},
           readiness_{std::move(obstacle)}, loop_(http_loop_options()), listener_(loop_, address) {
@@ -106,6 +107,8 @@ private:
     static constexpr std::size_t request_bytes_max = 16UL * 1024;
     static constexpr std::chrono::seconds connection_lifetime{30};
     static constexpr std::chrono::seconds answer_timeout{2};
+    /// A check of the health waits 2 s for silent members.
+    static constexpr std::chrono::seconds health_timeout{5};
 
     template <class Answer>
     struct posted_call {
@@ -119,6 +122,11 @@ private:
     struct question {
         std::function<Answer()> compute;
         std::shared_ptr<posted_call<Answer>> pending = nullptr;
+    };
+
+    /// Like a question, but the monitor answers it later.
+    struct health_question {
+        std::shared_ptr<posted_call<std::string>> pending;
     };
 
     using families = std::vector<telemetry::metric_family>;
@@ -167,6 +175,8 @@ private:
                                           : http_reply("200 OK", "", text);
             ++scrapes_;
             sent_bytes_ += reply.size();
+        } else if (is_http_get(request, "/health")) {
+            reply = co_await judge();
         } else if (is_http_get(request, "/livez")) {
             reply = co_await probe(&liveness_, "alive");
         } else if (is_http_get(request, "/readyz")) {
@@ -207,14 +217,25 @@ private:
                              (has_passed ? std::string(success) : obstacle) + '\n');
     }
 
+    /// Returns the reply for /health. Its status says whether there is a verdict, not what the verdict is.
+    [[nodiscard]] net::task<std::string> judge() {
+        const std::shared_ptr<posted_call<std::string>> shared = post(health_, health_timeout);
+        co_await net::when_any(shared->done.wait(), net::sleep_until(shared->deadline));
+        if (!shared->answer) {
+            co_return http_reply("503 Service Unavailable", "", "the peer is stuck or stopping\n");
+        }
+        co_return http_reply("200 OK", "Cache-Control: no-store\r\n", *shared->answer, "application/json");
+    }
+
     /// Returns the pending call of `asked`, or posts a new one.
-    template <class Answer>
-    [[nodiscard]] std::shared_ptr<posted_call<Answer>> post(question<Answer>& asked) {
+    template <class Question>
+    [[nodiscard]] decltype(Question::pending) post(Question& asked,
+                                                   net::nanoseconds timeout = answer_timeout) {
         if (asked.pending) {
             return asked.pending;
         }
-        auto made = std::make_shared<posted_call<Answer>>();
-        made->deadline = loop_.now() + answer_timeout;
+        auto made = std::make_shared<typename decltype(Question::pending)::element_type>();
+        made->deadline = loop_.now() + timeout;
         const bool is_posted = program_.try_post([this, &asked, is_alive = is_alive_] {
             if (*is_alive) {
                 complete(asked);
@@ -228,16 +249,30 @@ private:
     template <class Answer>
     void complete(question<Answer>& asked) {
         std::optional<Answer> computed;
-        const scope_guard deliver([&] {
-            loop_.post([&asked, delivered = std::move(computed)]() mutable {
-                asked.pending->answer = std::move(delivered);
-                std::exchange(asked.pending, nullptr)->done.set();
-            });
-        });
+        const scope_guard at_end([&] { deliver(asked, std::move(computed)); });
         computed = asked.compute();
     }
 
+    void complete(health_question& asked) {
+        monitor_.ask([this, &asked, is_alive = is_alive_](const std::string& json) {
+            if (*is_alive) {
+                deliver(asked, std::optional(json));
+            }
+        });
+    }
+
+    /// Passes an answer from the program's thread to the requests that wait for it.
+    template <class Question, class Answer>
+    void deliver(Question& asked, std::optional<Answer> computed) {
+        loop_.post([&asked, delivered = std::move(computed)]() mutable {
+            asked.pending->answer = std::move(delivered);
+            std::exchange(asked.pending, nullptr)->done.set();
+        });
+    }
+
     net::loop& program_;
+    health_monitor& monitor_;
+    health_question health_;
     question<families> metrics_;
     /// The answers to these two are obstacles, and are empty if there is none.
     question<std::string> readiness_;
@@ -263,15 +298,15 @@ void metrics_server::check(const net::endpoint& address) {
 }
 
 metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics,
-                               std::function<std::string()> obstacle, const net::endpoint& address,
-                               const net::cpu_set& cpus)
+                               std::function<std::string()> obstacle, health_monitor& health,
+                               const net::endpoint& address, const net::cpu_set& cpus)
     : address_(address) {
     check(address);
     // The new thread inherits the signal mask and the CPUs of this thread.
     const net::without_signals masked;
     const scope_guard repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
     cpus.apply();
-    running_ = std::make_unique<running>(here, metrics, std::move(obstacle), address_);
+    running_ = std::make_unique<running>(here, metrics, std::move(obstacle), health, address_);
 }
 
 metrics_server::~metrics_server() = default;

@@ -7,7 +7,8 @@
 
 namespace admin {
 
-enum exit_code : int { succeeded = 0, found_problem = 1, failed = 2 };
+/// The last two are those of `health`, which follows the convention of monitoring plugins, and never returns `failed`.
+enum exit_code : int { succeeded = 0, found_problem = 1, failed = 2, found_outage = 2, no_verdict = 3 };
 
 /// Runs a subcommand after the command line has been parsed. An exception ends the program with `failed`.
 using action = std::function<exit_code()>;
@@ -17,8 +18,10 @@ using action = std::function<exit_code()>;
 [[nodiscard]] action define_diff(CLI::App& command);
 [[nodiscard]] action define_export(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
+[[nodiscard]] action define_health(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);
 [[nodiscard]] action define_leave(CLI::App& command);
+[[nodiscard]] action define_may_stop(CLI::App& command);
 [[nodiscard]] action define_raft(CLI::App& command);
 [[nodiscard]] action define_restore(CLI::App& command);
 [[nodiscard]] action define_verify(CLI::App& command);

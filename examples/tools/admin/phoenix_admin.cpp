@@ -20,7 +20,8 @@ int main(int argc, char** argv) {
     for (const auto& [name, define] :
          {std::pair("backup", &define_backup), std::pair("diff", &define_diff),
           std::pair("export", &define_export), std::pair("frames", &define_frames),
-          std::pair("journal", &define_journal), std::pair("leave", &define_leave),
+          std::pair("health", &define_health), std::pair("journal", &define_journal),
+          std::pair("leave", &define_leave), std::pair("may-stop", &define_may_stop),
           std::pair("raft", &define_raft), std::pair("restore", &define_restore),
           std::pair("verify", &define_verify)}) {
         CLI::App* const command = app.add_subcommand(name);
@@ -28,19 +29,22 @@ int main(int argc, char** argv) {
         actions[name] = define(*command);
     }
     app.require_subcommand(1);
+    const auto failure = [&app] {
+        return app.got_subcommand("health") ? no_verdict : failed;
+    };
     try {
         resp::parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& error) {
         if (app.get_subcommands().empty()) {
             app.failure_message(CLI::FailureMessage::help); // lists the subcommands
         }
-        return app.exit(error) == 0 ? succeeded : failed;
+        return app.exit(error) == 0 ? succeeded : failure();
     }
     const std::string chosen = app.get_subcommands().front()->get_name();
     try {
         return actions.at(chosen)();
     } catch (const std::exception& error) {
         std::cerr << "phoenix-admin " << chosen << ": " << error.what() << '\n';
-        return failed;
+        return failure();
     }
 }

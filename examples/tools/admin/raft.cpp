@@ -152,6 +152,22 @@ void print_table(const std::vector<peer>& peers) {
     }
 }
 
+/// Warns of the voters that have not answered. The most recent log has the present list of them.
+void add_missing_voters(const survey& found, std::vector<std::string>& problems) {
+    const auto latest = std::ranges::max_element(found.peers, {}, &peer::last);
+    if (latest == found.peers.end()) {
+        return;
+    }
+    std::vector<member> missing = latest->voters;
+    std::erase_if(missing, [&](const member& each) { return found.has(each); });
+    if (!missing.empty()) {
+        problems.push_back("only " + std::to_string(latest->voters.size() - missing.size()) + " of " +
+                           std::to_string(latest->voters.size()) + " voters have answered, and " +
+                           std::to_string(latest->voters.size() / 2 + 1) +
+                           " are needed. Down, or not among the addresses: " + nodes_of(missing));
+    }
+}
+
 exit_code show_status(const survey& found) {
     print_table(found.peers);
     std::vector<std::string> problems = found.lost;
@@ -175,6 +191,7 @@ exit_code show_status(const survey& found) {
             problems.push_back(each.name() + " knows no leader");
         }
     }
+    add_missing_voters(found, problems);
     for (const std::string& each : problems) {
         std::cout << each << '\n';
     }

@@ -98,16 +98,8 @@ private:
     if (!latest) {
         return "connecting";
     }
-    const fields& node = latest->node;
-    const double limit = node.number("maxmemory").value_or(0);
-    const std::pair<bool, const char*> by_priority[] = {
-        {node.text("phoenix_fenced") == "1", "fenced"},
-        {node.text("loading") == "1", "loading"},
-        {node.text("aof_last_write_status") == "err", "disk_error"},
-        {limit > 0 && node.number("used_memory") > limit, "memory_full"},
-    };
-    const auto* const found = std::ranges::find(by_priority, true, &std::pair<bool, const char*>::first);
-    return found != std::end(by_priority) ? found->second : "ok";
+    // Whether the node is healthy is for the verdict to say.
+    return latest->node.text("loading") == "1" ? "loading" : "open";
 }
 
 void add_node(table& nodes, const host_watcher& host) {
@@ -132,7 +124,7 @@ void add_node(table& nodes, const host_watcher& host) {
                percent_text(user && system ? figure(*user + *system) : std::nullopt, 1),
                bytes_text(node.number("used_memory")), bytes_text(limit > 0.0 ? limit : std::nullopt),
                count_text(node.number("phoenix_links"))},
-              state == "ok" ? line_style::plain : line_style::warning);
+              state == "open" ? line_style::plain : line_style::warning);
 }
 
 [[nodiscard]] std::string transfer_text(const fields& peer, const std::string& direction) {
@@ -195,7 +187,7 @@ void add_peers(table& links, const host_watcher& host, const node_sample& sample
 
 } // namespace
 
-std::vector<line> view_of(std::span<const host_watcher> hosts, std::size_t width) {
+std::vector<line> view_of(std::span<const host_watcher> hosts, const line& verdict, std::size_t width) {
     table nodes({{"HOST", 8, false},
                  {"ID", 9},
                  {"STATE", 10, false},
@@ -223,7 +215,7 @@ std::vector<line> view_of(std::span<const host_watcher> hosts, std::size_t width
             add_peers(links, each, *latest);
         }
     }
-    std::vector<line> all{{summary_of(hosts)}, {}};
+    std::vector<line> all{{summary_of(hosts)}, verdict};
     nodes.write(all, width);
     all.emplace_back();
     links.write(all, width);

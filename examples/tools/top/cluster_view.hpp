@@ -1,4 +1,4 @@
-// The text that phoenix-top shows: a summary, a table of the nodes, and a table of each node's peers.
+// The text that phoenix-top shows: a summary, the verdict, a table of the nodes, and a table of each node's peers.
 #pragma once
 
 #include "host_watcher.hpp"
@@ -11,6 +11,7 @@
 namespace top {
 
 /// `width` is the number of columns of the terminal.
-[[nodiscard]] std::vector<line> view_of(std::span<const host_watcher> hosts, std::size_t width);
+[[nodiscard]] std::vector<line> view_of(std::span<const host_watcher> hosts, const line& verdict,
+                                        std::size_t width);
 
 } // namespace top

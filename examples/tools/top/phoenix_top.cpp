@@ -9,6 +9,7 @@
 #include "cluster_view.hpp"
 #include "host_watcher.hpp"
 #include "screen.hpp"
+#include "verdict_watcher.hpp"
 #include <peer/config/command_line.hpp>
 #include <peer/config/number_options.hpp>
 #include <tools/resp_client/login_flags.hpp>
@@ -91,12 +92,13 @@ struct top_options {
 }
 
 /// Prints the view at each interval. The first view waits for two samples of each host, so that it can show rates.
-net::task<> print_views(const std::vector<host_watcher>* hosts, const top_options* options) {
-    while (!std::ranges::all_of(*hosts, &host_watcher::is_settled)) {
+net::task<> print_views(const std::vector<host_watcher>* hosts, const verdict_watcher* verdict,
+                        const top_options* options) {
+    while (!std::ranges::all_of(*hosts, &host_watcher::is_settled) || verdict->latest().text.empty()) {
         co_await net::sleep_for(std::min(frame_interval, options->watch.interval) / 2);
     }
     for (std::uint64_t printed = 1;; ++printed) {
-        for (const line& each : view_of(*hosts, std::numeric_limits<std::size_t>::max())) {
+        for (const line& each : view_of(*hosts, verdict->latest(), std::numeric_limits<std::size_t>::max())) {
             std::cout << each.text << '\n';
         }
         std::cout << '\n' << std::flush;
@@ -111,12 +113,13 @@ net::task<> print_views(const std::vector<host_watcher>* hosts, const top_option
 }
 
 /// Updates the terminal until the user quits. Returns true if --iterations ended the updates instead.
-net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_options* options) {
+net::task<bool> show_views(const std::vector<host_watcher>* hosts, const verdict_watcher* verdict,
+                           const top_options* options) {
     net::loop& here = co_await net::this_loop();
     screen terminal;
     const net::monotonic_time began = here.now();
     while (terminal.handle_input()) {
-        terminal.draw(view_of(*hosts, terminal.width()));
+        terminal.draw(view_of(*hosts, verdict->latest(), terminal.width()));
         if (options->iterations != 0 &&
             (here.now() - began) / options->watch.interval >= options->iterations) {
             co_return true;
@@ -126,16 +129,17 @@ net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_opt
     co_return false;
 }
 
-net::task<> watch(net::scope& children, std::vector<host_watcher>* hosts, const top_options* options,
-                  exit_code* result) {
+net::task<> watch(net::scope& children, std::vector<host_watcher>* hosts, verdict_watcher* verdict,
+                  const top_options* options, exit_code* result) {
     for (host_watcher& each : *hosts) {
         children.spawn(each.run());
     }
+    children.spawn(verdict->run());
     bool is_complete = true;
     if (options->is_batch) {
-        co_await print_views(hosts, options);
+        co_await print_views(hosts, verdict, options);
     } else {
-        is_complete = co_await show_views(hosts, options);
+        is_complete = co_await show_views(hosts, verdict, options);
     }
     if (is_complete && std::ranges::any_of(*hosts, [](const host_watcher& each) { return !each.latest(); })) {
         *result = host_failed;
@@ -157,13 +161,14 @@ int main(int count, char** values) try {
     for (const std::string& each : options.hosts) {
         hosts.emplace_back(each, options.watch, peers);
     }
+    verdict_watcher verdict(hosts, options.watch, peers);
     exit_code result = succeeded;
     if (options.is_batch) {
         // Signals keep their default action, so they end the program even while a full pipe blocks its output.
-        here.run(net::with_scope(&watch, &hosts, &options, &result));
+        here.run(net::with_scope(&watch, &hosts, &verdict, &options, &result));
     } else {
         here.run(net::when_any(net::until_signal({SIGINT, SIGTERM, SIGHUP}),
-                               net::with_scope(&watch, &hosts, &options, &result)));
+                               net::with_scope(&watch, &hosts, &verdict, &options, &result)));
     }
     return result;
 } catch (const std::exception& e) {

@@ -391,6 +391,19 @@ void keyspace_service::add_inventory(const inventory_query& query, inventory& fo
     }
 }
 
+void keyspace_service::visit_shards(
+    std::size_t first, std::size_t count,
+    const std::function<void(const keyspace_options&, std::uint32_t, shard_status)>& visit) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        const keyspace_options& layout = space.machine.options();
+        const auto skipped = static_cast<std::uint32_t>(std::min<std::size_t>(first, layout.shards));
+        first -= skipped;
+        for (std::uint32_t number = skipped; number < layout.shards && count > 0; ++number, --count) {
+            visit(layout, number, space.machine.shard(number).status());
+        }
+    }
+}
+
 void keyspace_service::add_status(node_status& status) const {
     for (const auto& [id, space] : parts_->spaces) {
         status.keyspaces.push_back(space.machine.status());

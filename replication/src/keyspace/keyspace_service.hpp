@@ -30,6 +30,12 @@ public:
     /// members. Throws like node::open_keyspace().
     keyspace& add_keyspace(const keyspace_options& options);
 
+    /// Calls `visit` for up to `count` shards, after skipping `first` of them. The keyspaces follow each other in the
+    /// order of their ids.
+    void visit_shards(
+        std::size_t first, std::size_t count,
+        const std::function<void(const keyspace_options&, std::uint32_t, shard_status)>& visit) const;
+
 private:
     struct parts;
 

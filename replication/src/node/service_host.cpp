@@ -7,6 +7,7 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "node/health_exchange.hpp"
 #include "node/list_keeper.hpp"
 #include "node/node_impl.hpp"
 
@@ -64,6 +65,7 @@ void service_host::attach(node_impl& core) {
     add(groups_);
     backups.census = &core.data().census();
     add(backups.lock);
+    keep(serve_health(core, *this));
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {
             list->directory = options_.directory.empty() ? options_.raft.directory : options_.directory;

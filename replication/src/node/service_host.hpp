@@ -12,6 +12,7 @@
 #include "node/backup/backup_catalog.hpp"
 #include "raft/group/raft_service.hpp"
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -56,6 +57,10 @@ public:
     /// The services of the libraries above this one. Each is null until its library has added it.
     agents::agent_service* agents = nullptr;
     keyspace_service* keyspaces = nullptr;
+    /// Calls keyspace_service::visit_shards(), which this library does not link. Empty while `keyspaces` is null.
+    std::function<void(std::size_t, std::size_t,
+                       const std::function<void(const keyspace_options&, std::uint32_t, shard_status)>&)>
+        visit_shards;
     /// The results of node::open_kv().
     std::map<std::string, raft::kv> maps;
     backup_catalog backups;

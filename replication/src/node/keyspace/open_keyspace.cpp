@@ -9,6 +9,7 @@
 #include "node/service_host.hpp"
 #include "services/client/client_server.hpp"
 
+#include <functional>
 #include <memory>
 
 namespace phoenix::replication {
@@ -19,6 +20,7 @@ keyspace& node::open_keyspace(const keyspace_options& layout) {
         services_->keep(added);
         services_->add_at_any_time(*added);
         services_->keyspaces = added.get();
+        services_->visit_shards = std::bind_front(&keyspace_service::visit_shards, added.get());
     }
     keyspace& opened = services_->keyspaces->add_keyspace(layout);
     services_->backups.keyspaces[layout.name] =

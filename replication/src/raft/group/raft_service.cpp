@@ -300,6 +300,15 @@ std::vector<std::string> raft_service::group_names() const {
     return names;
 }
 
+std::vector<group_status> raft_service::statuses(std::size_t first, std::size_t count) const {
+    std::vector<group_status> found;
+    auto each = std::next(groups_.begin(), static_cast<std::ptrdiff_t>(std::min(first, groups_.size())));
+    for (; each != groups_.end() && found.size() < count; ++each) {
+        found.push_back(each->second->status());
+    }
+    return found;
+}
+
 net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {
     hosted_group& group = group_named(name);
     group_snapshot taken;

@@ -92,6 +92,9 @@ public:
 
     [[nodiscard]] std::vector<std::string> group_names() const;
 
+    /// Returns the status of up to `count` open groups, after skipping `first` of them in the order of their ids.
+    [[nodiscard]] std::vector<group_status> statuses(std::size_t first, std::size_t count) const;
+
     /// Returns the state of an open group, with all commands that were committed before the call unless
     /// group_snapshot::failure is set. Throws errc::unavailable.
     [[nodiscard]] net::task<group_snapshot> snapshot_of(std::string name, net::nanoseconds timeout);

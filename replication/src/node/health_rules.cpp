@@ -1,0 +1,505 @@
+#include "node/health_rules.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <limits>
+#include <set>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Shorter lags and differences are part of normal work.
+constexpr std::chrono::seconds healthy_lag_max{10};
+constexpr std::chrono::seconds healthy_difference_max{60};
+
+/// Makes one verdict. Its steps run from causes to consequences, which is the order of the problems.
+class health_judge {
+public:
+    health_judge(node_id asked, const health_reports& reports) : reports_(reports) {
+        health_.cluster = reports.at(asked).cluster;
+        health_.asked = asked;
+        health_.tolerated_failures = std::numeric_limits<std::size_t>::max();
+    }
+
+    [[nodiscard]] cluster_health judge() && {
+        list_members();
+        judge_absence();
+        for (const auto& [node, report] : reports_) {
+            judge_node(node, report);
+        }
+        judge_links();
+        sort_worst_first(0);
+        const std::size_t causes = health_.problems.size();
+        judge_groups();
+        judge_keyspaces();
+        judge_majority();
+        judge_lag();
+        sort_worst_first(causes);
+        summarize();
+        return std::move(health_);
+    }
+
+private:
+    using nodes = std::vector<node_id>;
+    using enum health_level;
+
+    /// The reports about one group or shard, by node.
+    template <class Report>
+    using views = std::map<node_id, const Report*>;
+
+    /// The nodes of which a majority is needed. `fit` is a subset of `alive`, and that of `all`.
+    struct quorum {
+        nodes all = {};
+        nodes alive = {};
+        /// The nodes that can do their part at once.
+        nodes fit = {};
+
+        [[nodiscard]] std::size_t majority() const noexcept { return all.size() / 2 + 1; }
+
+        [[nodiscard]] bool has_majority() const noexcept { return alive.size() >= majority(); }
+    };
+
+    // --- Lists of nodes.
+
+    [[nodiscard]] static bool has(const nodes& list, node_id node) {
+        return std::ranges::binary_search(list, node);
+    }
+
+    [[nodiscard]] static nodes keep_if(nodes list, const std::function<bool(node_id)>& is_kept) {
+        std::erase_if(list, std::not_fn(is_kept));
+        return list;
+    }
+
+    [[nodiscard]] static nodes without(const nodes& list, const nodes& removed) {
+        return keep_if(list, [&](node_id node) { return !has(removed, node); });
+    }
+
+    /// Returns a text such as "node 3" or "nodes 2, 3".
+    [[nodiscard]] static std::string named(const nodes& list) {
+        constexpr std::size_t named_max = 8;
+        const std::size_t count = std::min(list.size(), named_max);
+        return fmt::format("node{} {}{}", list.size() == 1 ? "" : "s",
+                           fmt::join(list.data(), list.data() + count, ", "),
+                           count < list.size() ? fmt::format(" and {} more", list.size() - count) : "");
+    }
+
+    /// Like named(), followed by "is" or "are".
+    [[nodiscard]] static std::string subject(const nodes& list) {
+        return named(list) + (list.size() == 1 ? " is" : " are");
+    }
+
+    [[nodiscard]] bool is_alive(node_id node) const {
+        const auto found = reports_.find(node);
+        return found != reports_.end() && found->second.phase != node_phase::stopping;
+    }
+
+    [[nodiscard]] bool can_write(node_id node) const { return reports_.at(node).disk != disk_health::full; }
+
+    // --- The result.
+
+    void add(health_level level, health_area area, node_id node, std::string text) {
+        health_.problems.push_back({level, area, node, std::move(text)});
+    }
+
+    /// Moves the outages among the problems from `first` on to the front, and otherwise keeps their order.
+    void sort_worst_first(std::size_t first) {
+        auto next = health_.problems.begin() + static_cast<std::ptrdiff_t>(first);
+        for (auto each = next; each != health_.problems.end(); ++each) {
+            if (each->level == down) {
+                std::rotate(next++, each, each + 1);
+            }
+        }
+    }
+
+    void summarize() {
+        if (health_.problems.empty()) {
+            health_.summary = health_.members.size() == 1
+                                  ? "the only member is healthy"
+                                  : fmt::format("all {} members are healthy", health_.members.size());
+            return;
+        }
+        const auto worst = std::ranges::max_element(health_.problems, {}, &cluster_health::problem::level);
+        health_.level = worst->level;
+        health_.summary = health_.problems.front().text;
+        if (worst != health_.problems.begin()) {
+            health_.summary += "; " + worst->text;
+        }
+    }
+
+    // --- Majorities and last copies.
+
+    /// Keeps the first reason. A node that is no member has no entry.
+    void forbid_stop(node_id node, std::string reason) {
+        const auto found = std::ranges::lower_bound(health_.members, node, {}, &cluster_health::member::id);
+        if (found != health_.members.end() && found->id == node && found->may_stop()) {
+            found->stop_obstacle = std::move(reason);
+        }
+    }
+
+    /// Returns the nodes of `list` that would be left without `stopping` and the others that are about to stop.
+    [[nodiscard]] nodes remaining(const nodes& list, node_id stopping) const {
+        return keep_if(list,
+                       [&](node_id node) { return node != stopping && !reports_.at(node).claims_stop; });
+    }
+
+    /// Lowers the tolerated failures, and keeps the nodes from stopping on which the majority of `what` depends.
+    void weigh(const quorum& needed, const std::string& what) {
+        const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
+        health_.tolerated_failures = std::min(health_.tolerated_failures, spare);
+        // Waiting cannot save a majority that is lost already, or one that needs all of its nodes.
+        if (!needed.has_majority() || needed.all.size() == needed.majority()) {
+            return;
+        }
+        for (const node_id node : needed.alive) {
+            if (const nodes left = remaining(needed.fit, node); left.size() < needed.majority()) {
+                forbid_stop(node,
+                            fmt::format("{} would lose its majority, since {} down, behind or about to stop",
+                                        what, subject(without(without(needed.all, left), {node}))));
+            }
+        }
+    }
+
+    // --- Members.
+
+    /// The latest Raft-managed list decides. Without one, a member is a node that any report lists.
+    void list_members() {
+        std::uint64_t latest = 0;
+        for (const auto& [node, report] : reports_) {
+            latest = std::max(latest, report.list_number);
+        }
+        for (const auto& [node, report] : reports_) {
+            for (const member_report& each : report.members) {
+                if (report.list_number == latest) {
+                    merge_member(each);
+                }
+            }
+        }
+        for (const auto& [node, known] : known_) {
+            ids_.push_back(node);
+            cluster_health::member& added = health_.members.emplace_back();
+            added.id = node;
+            added.address = known.address;
+            if (const auto found = reports_.find(node); found != reports_.end()) {
+                describe_member(found->second, added);
+            }
+        }
+    }
+
+    void merge_member(const member_report& seen) {
+        member_report& known = known_.try_emplace(seen.node, seen).first->second;
+        known.is_elector = known.is_elector || seen.is_elector;
+        known.has_ended = known.has_ended || seen.has_ended;
+        known.address = known.address.empty() ? seen.address : known.address;
+        known.absence = known.absence.empty() ? seen.absence : known.absence;
+    }
+
+    static void describe_member(const health_report& report, cluster_health::member& member) {
+        member.address = member.address.empty() ? report.address : member.address;
+        member.has_answered = true;
+        member.zone = report.zone;
+        member.phase = report.phase;
+        member.memory_used = report.memory_used;
+        member.memory_max = report.memory_max;
+        member.disk = report.disk;
+        for (const link_report& each : report.links) {
+            member.links.push_back({each.peer, each.lag, each.lag_changes, each.roots});
+        }
+    }
+
+    void judge_absence() {
+        std::set<node_id> linked;
+        for (const auto& [node, report] : reports_) {
+            for (const link_report& each : report.links) {
+                linked.insert(each.peer);
+            }
+        }
+        const nodes absent = keep_if(ids_, [&](node_id node) { return !reports_.contains(node); });
+        const nodes silent = keep_if(absent, [&](node_id node) { return linked.contains(node); });
+        const nodes ended =
+            keep_if(without(absent, silent), [&](node_id node) { return known_.at(node).has_ended; });
+        const nodes unreached = without(without(absent, silent), ended);
+        const nodes answered = without(ids_, absent);
+        const auto add_absent = [&](const nodes& list, const char* state) {
+            if (!list.empty()) {
+                const std::string& why = known_.at(list.front()).absence;
+                add(degraded, health_area::members, list.front(),
+                    fmt::format("{} {}{}", subject(list), state, why.empty() ? "" : " (" + why + ")"));
+            }
+        };
+        // The larger side may be working well, so the smaller one must not blame it.
+        const bool is_cut_off = !answered.empty() && unreached.size() > answered.size();
+        if (is_cut_off) {
+            add(degraded, health_area::links, health_.asked,
+                fmt::format("{} cut off from {}, whose state is unknown", subject(answered),
+                            named(unreached)));
+        }
+        add_absent(ended, "down");
+        add_absent(is_cut_off ? nodes() : unreached, "down or cut off");
+        add_absent(silent, "linked, but silent: frozen, overloaded, or behind a network that drops packets");
+    }
+
+    void judge_node(node_id node, const health_report& report) {
+        const auto add_own = [&](health_level level, health_area area, const std::string& text) {
+            add(level, area, node, fmt::format("node {} {}", node, text));
+        };
+        if (report.is_fenced) {
+            add_own(down, health_area::members,
+                    "refuses writes: a later process has its id, or it was removed for good");
+        } else if (!has(ids_, node)) {
+            add_own(degraded, health_area::members, "is not a member: it has left, or has not joined yet");
+        } else if (report.phase == node_phase::stopping) {
+            add_own(degraded, health_area::members, "is stopping");
+        } else if (report.phase == node_phase::loading) {
+            add_own(degraded, health_area::members,
+                    "is loading" + (report.loading_obstacle.empty() ? "" : ": " + report.loading_obstacle));
+        } else if (!report.knows_members) {
+            add_own(degraded, health_area::members, "does not know the members yet");
+        }
+        if (report.disk == disk_health::full) {
+            add_own(down, health_area::disks, "refuses writes: its disk is full, or has failed");
+        } else if (report.disk == disk_health::damaged) {
+            add_own(degraded, health_area::disks, "has damaged data on its disk");
+        } else if (report.disk == disk_health::behind) {
+            add_own(degraded, health_area::disks, "gets changes faster than its disk writes them");
+        }
+        if (report.memory_max != 0 && report.memory_used > report.memory_max) {
+            add_own(down, health_area::memory,
+                    fmt::format("refuses writes: its memory is full ({} of {} bytes)", report.memory_used,
+                                report.memory_max));
+        }
+    }
+
+    void judge_majority() {
+        const auto is_open = [&](node_id node) {
+            return is_alive(node) && reports_.at(node).phase == node_phase::open;
+        };
+        quorum electors{keep_if(ids_, [&](node_id node) { return known_.at(node).is_elector; })};
+        electors.alive = electors.fit = keep_if(electors.all, is_open);
+        weigh(electors, "the cluster");
+        const nodes open = keep_if(ids_, is_open);
+        for (const node_id node : open) {
+            // A copy on disk survives the stop. It is worth waiting for only if another node is there to take over.
+            const bool is_needed = reports_.size() > 1 || reports_.at(node).disk == disk_health::none;
+            if (ids_.size() > 1 && is_needed && remaining(open, node).empty()) {
+                forbid_stop(node, "no other node that has loaded the data would be left");
+            }
+        }
+    }
+
+    // --- Links.
+
+    /// Only links that a node tries to have can be missing, since the mesh may be partial by design.
+    void judge_links() {
+        std::map<node_id, std::set<node_id>> broken;
+        for (const auto& [node, report] : reports_) {
+            for (const member_report& each : report.members) {
+                if (each.lacks_link && reports_.contains(each.node)) {
+                    broken[std::min(node, each.node)].insert(std::max(node, each.node));
+                }
+            }
+        }
+        for (const auto& [node, peers] : broken) {
+            add(degraded, health_area::links, node,
+                fmt::format("node {} has no link to {}, although they are running", node,
+                            named(nodes(peers.begin(), peers.end()))));
+        }
+        // Such an address is probably that of an absent member, if there is one.
+        if (std::ranges::all_of(health_.members, &cluster_health::member::has_answered)) {
+            for (const auto& [node, report] : reports_) {
+                if (!report.unanswered.empty()) {
+                    add(degraded, health_area::links, node,
+                        fmt::format("node {} reaches no node at {}", node, report.unanswered));
+                }
+            }
+        }
+    }
+
+    void judge_lag() {
+        std::map<node_id, std::string> problems;
+        for (const auto& [node, report] : reports_) {
+            for (const link_report& each : report.links) {
+                if (each.lag > healthy_lag_max) {
+                    problems.try_emplace(each.peer, fmt::format("node {} is {} s behind node {}", each.peer,
+                                                                each.lag / std::chrono::seconds(1), node));
+                } else if (each.roots == agreement::different && each.roots_age > healthy_difference_max) {
+                    problems.try_emplace(each.peer,
+                                         fmt::format("node {} has differed from node {} for {} s", each.peer,
+                                                     node, each.roots_age / std::chrono::seconds(1)));
+                }
+            }
+        }
+        for (const auto& [node, text] : problems) {
+            add(degraded, health_area::links, node, text);
+        }
+    }
+
+    // --- Raft groups.
+
+    /// A problem without its subject. Thousands of groups or shards may have the same one.
+    using finding = std::tuple<health_level, node_id, std::string>;
+
+    void judge_groups() {
+        std::map<std::string, views<group_report>> groups;
+        for (const auto& [node, report] : reports_) {
+            for (const group_report& each : report.groups) {
+                groups[each.name][node] = &each;
+            }
+        }
+        std::map<finding, std::vector<std::string>> found;
+        for (const auto& [name, seen] : groups) {
+            for (const finding& each : judge_group(name, seen)) {
+                found[each].push_back(name);
+            }
+        }
+        for (const auto& [each, names] : found) {
+            const auto& [level, node, text] = each;
+            add(level, health_area::raft, node,
+                fmt::format("the Raft group {}{} {}", names.front(),
+                            names.size() > 1 ? fmt::format(" (like {} more)", names.size() - 1) : "", text));
+        }
+    }
+
+    [[nodiscard]] std::vector<finding> judge_group(const std::string& name, const views<group_report>& seen) {
+        std::vector<finding> found;
+        for (const auto& [node, own] : seen) {
+            if (!own->failure.empty()) {
+                found.emplace_back(down, node, fmt::format("has failed on node {}: {}", node, own->failure));
+            } else if (!own->alarm.empty()) {
+                found.emplace_back(degraded, node,
+                                   fmt::format("raises an alarm on node {}: {}", node, own->alarm));
+            }
+        }
+        const auto newest = std::ranges::max_element(seen, {}, [](const auto& each) {
+            const group_report& own = *each.second;
+            return std::tuple(!own.voters.empty(), own.term, own.leader == each.first, own.last_entry);
+        });
+        const group_report& latest = *newest->second;
+        if (latest.voters.empty()) {
+            return found; // nobody has created the group
+        }
+        const bool has_leader = latest.leader == newest->first;
+        const quorum voters = quorum_of(latest.voters, seen, latest);
+        const quorum old_voters = quorum_of(latest.old_voters, seen, latest);
+        health_.groups.push_back(
+            {name, has_leader ? latest.leader : node_id(), latest.term, voters.all, voters.fit});
+        weigh(voters, "the Raft group " + name);
+        if (!old_voters.all.empty()) {
+            weigh(old_voters, "the Raft group " + name);
+        }
+        const quorum& worst = old_voters.all.empty() || old_voters.has_majority() ? voters : old_voters;
+        const nodes missing = without(worst.all, worst.has_majority() ? worst.fit : worst.alive);
+        if (!worst.has_majority()) {
+            found.emplace_back(down, missing.front(),
+                               fmt::format("has no majority: it reaches {} of {} voters, and lacks {}",
+                                           worst.alive.size(), worst.all.size(), named(missing)));
+        } else if (!has_leader) {
+            found.emplace_back(down, node_id(), "has no leader");
+        } else if (!missing.empty()) {
+            found.emplace_back(degraded, missing.front(),
+                               fmt::format("has {} of {} voters: {} down or behind", worst.fit.size(),
+                                           worst.all.size(), subject(missing)));
+        }
+        return found;
+    }
+
+    [[nodiscard]] quorum quorum_of(const nodes& voters, const views<group_report>& seen,
+                                   const group_report& latest) const {
+        quorum made{voters};
+        made.alive = keep_if(voters, [&](node_id node) {
+            return is_alive(node) && seen.contains(node) && seen.at(node)->can_vote;
+        });
+        made.fit = keep_if(made.alive, [&](node_id node) {
+            const group_report& own = *seen.at(node);
+            return own.failure.empty() && own.leader == latest.leader && !has(latest.behind, node) &&
+                   can_write(node);
+        });
+        return made;
+    }
+
+    // --- Shards.
+
+    void judge_keyspaces() {
+        std::map<std::string, std::map<std::uint32_t, views<shard_report>>> spaces;
+        std::map<std::string, std::uint32_t> factors;
+        for (const auto& [node, report] : reports_) {
+            for (const keyspace_report& part : report.keyspaces) {
+                factors[part.name] = part.factor;
+                std::uint32_t number = part.first_shard;
+                for (const shard_report& each : part.shards) {
+                    spaces[part.name][number++][node] = &each;
+                }
+            }
+        }
+        for (const auto& [name, shards] : spaces) {
+            health_.keyspaces.push_back({name, factors.at(name)});
+            std::map<finding, std::size_t> counts;
+            for (const auto& [number, seen] : shards) {
+                ++counts[judge_shard(fmt::format("shard {} of the keyspace {}", number, name), seen)];
+            }
+            for (const auto& [each, count] : counts) {
+                if (const auto& [level, node, text] = each; level != ok) {
+                    add(level, health_area::shards, node,
+                        fmt::format("the keyspace {} {} for {} of its {} shards", name, text, count,
+                                    shards.size()));
+                }
+            }
+        }
+    }
+
+    /// Appends the shard to the last keyspace of the result.
+    [[nodiscard]] finding judge_shard(const std::string& name, const views<shard_report>& seen) {
+        const auto newest = std::ranges::max_element(seen, {}, [&](const auto& each) {
+            const health_report& report = reports_.at(each.first);
+            return std::tuple(!each.second->replicas.empty(), report.list_number,
+                              report.phase == node_phase::open);
+        });
+        quorum replicas{newest->second->replicas};
+        replicas.alive =
+            keep_if(replicas.all, [&](node_id node) { return is_alive(node) && seen.contains(node); });
+        const nodes serving =
+            keep_if(replicas.alive, [&](node_id node) { return seen.at(node)->role == shard_role::holding; });
+        replicas.fit = keep_if(serving, [&](node_id node) { return can_write(node); });
+        health_.keyspaces.back().shards.push_back({replicas.all, serving});
+        weigh(replicas, name);
+        // During a move, a former replica may have the only complete copy.
+        nodes copies;
+        for (const auto& [node, own] : seen) {
+            if (is_alive(node) && (own->role == shard_role::holding || own->role == shard_role::leaving)) {
+                copies.push_back(node);
+            }
+        }
+        for (const node_id node : copies) {
+            if (remaining(copies, node).empty() && !without(replicas.all, {node}).empty()) {
+                forbid_stop(node, "no other copy of " + name + " would be left");
+            }
+        }
+        if (copies.empty()) {
+            return {down, node_id(), "has no copy"};
+        }
+        if (!replicas.has_majority()) {
+            return {down, node_id(), "has no majority"};
+        }
+        return {serving.size() < replicas.all.size() ? degraded : ok, node_id(), "lacks a loaded copy"};
+    }
+
+    const health_reports& reports_;
+    /// The members, with all that the reports say about each; and their ids.
+    std::map<node_id, member_report> known_;
+    nodes ids_;
+    cluster_health health_;
+};
+
+} // namespace
+
+cluster_health judge_health(node_id asked, const health_reports& reports) {
+    return health_judge(asked, reports).judge();
+}
+
+} // namespace phoenix::replication::detail
