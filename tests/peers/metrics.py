@@ -73,10 +73,13 @@ def start_peers(cluster):
 
 
 def metrics_of_leader(peers):
-    """Waits until a peer leads the Raft group, and returns its metrics. Some series exist only at the leader."""
+    """Waits until a peer leads the Raft group, and returns its metrics. Some series exist only at the leader, and
+    the verdict's only after an earlier scrape."""
+    late = (b"phoenix_raft_follower_", b"phoenix_health_level")
+
     def find():
         texts = (get(peer.metrics)[1] for peer in peers)
-        return next((text for text in texts if b"phoenix_raft_follower_" in text), None) or time.sleep(0.05)
+        return next((text for text in texts if all(name in text for name in late)), None) or time.sleep(0.05)
 
     return within(30, find, "a peer with metrics about its Raft followers")
 

@@ -29,12 +29,13 @@ class Operator:
         done = subprocess.run([self.program, *words], capture_output=True, text=True, timeout=90, env={})
         return done.returncode, done.stdout + done.stderr
 
-    def sees(self, peer, status, first_line):
+    def sees(self, peer, status, first_line, before_each_try=lambda: None):
         """Waits until the verdict at `peer` has this status and this first line."""
         last = None
 
         def is_right():
             nonlocal last
+            before_each_try()
             last = self.run("health", peer)
             return last[0] == status and re.match(first_line, last[1].partition("\n")[0])
 
@@ -160,12 +161,14 @@ def check_dead_voters(cluster, operator, _):
 
 
 def check_full_memory(cluster, operator, _):
-    one, two = cluster.mesh(["auto"] * 2, options=("--memory-max", "64MiB"))
+    one, two = cluster.mesh(["auto"] * 2, options=("--memory-max", "256MiB"))
     operator.sees(one, OK, "ok")
+    with one.client() as client:
+        client.pipeline([("SET", f"filler{number}", "x" * 100_000) for number in range(450)] + [("WAIT", 1, 0)])
+    used = health_of(one)["members"][1]["memory_used"]
+    ask(two, "CONFIG", "SET", "maxmemory", used * 103 // 100)
+    operator.sees(one, DEGRADED, "degraded: node 2 may refuse writes: its memory is almost full")
     ask(two, "CONFIG", "SET", "maxmemory", 32 << 20)
-    fill(one, "OOM")
-    operator.sees(one, DOWN, r"down: node \d refuses writes: its memory is full")
-    ask(one, "CONFIG", "SET", "maxmemory", 256 << 20)
     operator.sees(one, DOWN, "down: node 2 refuses writes: its memory is full")
 
 
@@ -181,9 +184,13 @@ def check_full_disk(cluster, operator, _):
     cluster.start()
     operator.sees(one, OK, "ok")
     ballast = Path(f"/proc/{two.process.pid}/root") / volume.relative_to("/") / "ballast"
-    subprocess.run(["dd", "if=/dev/zero", f"of={ballast}", "bs=1M", "count=100"], stderr=subprocess.DEVNULL)
-    fill(two, "MISCONF")
-    operator.sees(one, DOWN, "down: node 2 refuses writes: its disk is full")
+
+    def take_all_space():
+        """The peer frees its reserves and compacts its journal, so its disk is not full for long at first."""
+        subprocess.run(["dd", "if=/dev/zero", f"of={ballast}", "bs=64K", "oflag=append", "conv=notrunc"], stderr=subprocess.DEVNULL)
+        fill(two, "MISCONF")
+
+    operator.sees(one, DOWN, "down: node 2 refuses writes: its disk is full", take_all_space)
 
 
 def main(given, _):

@@ -92,6 +92,8 @@ struct health_report {
     bool claims_stop = false;
     std::uint64_t memory_used = 0;
     std::uint64_t memory_max = 0;
+    /// True if the node has evicted objects. A cache is meant to stay close to the limit.
+    bool evicts = false;
     disk_health disk = disk_health::none;
     /// See member_list::number() and membership::knows_members().
     std::uint64_t list_number = 0;

@@ -1,0 +1,86 @@
+// The verdict in situations that are hard to hold still on real peers. tests/peers/verdict.py has the others.
+#include "node/health_rules.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <cstdint>
+#include <string>
+
+namespace {
+
+namespace verdicts = phoenix::replication;
+
+/// The reports of the nodes 1 to `size`, which are all voters of a group that node 1 leads.
+verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
+    verdicts::detail::health_report report{.disk = verdicts::disk_health::ok};
+    report.groups.push_back({.name = "locks", .leader = 1, .term = 1, .can_vote = true});
+    for (std::uint64_t node = 1; node <= size; ++node) {
+        report.members.push_back({.node = verdicts::node_id(node)});
+        report.groups[0].voters.push_back(report.members.back().node);
+    }
+    verdicts::detail::health_reports reports;
+    for (const auto& each : report.members) {
+        reports[each.node] = report;
+    }
+    return reports;
+}
+
+/// Returns a letter for each member: `y` if it may stop, otherwise `n`.
+std::string stop_permissions(const verdicts::detail::health_reports& reports) {
+    std::string letters;
+    for (const auto& each : judge_health(1, reports).members) {
+        letters += each.may_stop() ? 'y' : 'n';
+    }
+    return letters;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(health_verdict)
+
+BOOST_AUTO_TEST_CASE(a_full_disk_comes_before_its_lag_and_only_that_voter_may_stop) {
+    auto reports = healthy_reports(3);
+    BOOST_TEST(judge_health(1, reports).tolerated_failures == 1U);
+    reports[1].groups[0].behind = {3};
+    BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
+    BOOST_TEST(stop_permissions(reports) == "nny");
+    reports[3].disk = verdicts::disk_health::full;
+    BOOST_TEST(judge_health(1, reports).summary.starts_with("node 3 refuses writes: its disk is full"));
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_all_want_to_stop_do_not_take_their_majority_for_lost) {
+    auto reports = healthy_reports(3);
+    for (auto& [node, report] : reports) {
+        report.claims_stop = true;
+    }
+    BOOST_TEST(stop_permissions(reports) == "nnn");
+}
+
+BOOST_AUTO_TEST_CASE(a_pair_can_be_restarted_but_not_while_one_is_loading) {
+    auto reports = healthy_reports(2);
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");
+    BOOST_TEST(stop_permissions(reports) == "yy");
+    reports[2].phase = verdicts::node_phase::loading;
+    BOOST_TEST(stop_permissions(reports) == "ny");
+}
+
+BOOST_AUTO_TEST_CASE(a_former_replica_keeps_the_last_copy_until_the_new_one_has_loaded) {
+    auto reports = healthy_reports(3);
+    for (auto& [node, report] : reports) {
+        report.keyspaces.push_back({"carts", 1, 0, {{verdicts::shard_role::none, {2}}}});
+    }
+    reports[2].keyspaces[0].shards[0].role = verdicts::shard_role::loading;
+    reports[3].keyspaces[0].shards[0].role = verdicts::shard_role::leaving;
+    BOOST_TEST(stop_permissions(reports) == "yyn");
+}
+
+BOOST_AUTO_TEST_CASE(almost_full_memory_is_no_problem_for_a_cache) {
+    auto reports = healthy_reports(1);
+    reports[1].memory_used = 980;
+    reports[1].memory_max = 1000;
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "degraded");
+    reports[1].evicts = true;
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
