@@ -39,7 +39,7 @@ LAYERS = (
     ("node",),
     ("threads",),
 )
-SUPPORTED_MAX = {"": 130, "replication/": 35}
+SUPPORTED_MAX = {"": 131, "replication/": 36}
 NODE_HEADER = "replication/include/phoenix/replication/node.hpp"
 NODE_FUNCTIONS_MAX = 40
 # Headers of other libraries, each with the only folder of net that may include them.

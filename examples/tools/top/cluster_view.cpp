@@ -98,7 +98,7 @@ private:
     if (!latest) {
         return "connecting";
     }
-    // Whether the node is healthy is for the verdict to say.
+    // The verdict covers the health of the node.
     return latest->node.text("loading") == "1" ? "loading" : "open";
 }
 

@@ -331,31 +331,23 @@ private:
             .members = {{.id = self, .stop_obstacle = asked.is_loading() ? std::string() : text}}};
 }
 
-} // namespace
-
-std::shared_ptr<void> serve_health(node_impl& core, service_host& services) {
-    return std::make_shared<health_reporter>(core, services);
+[[nodiscard]] net::task<cluster_health> survey_and_judge(node& asked, net::nanoseconds timeout) {
+    health_survey survey(asked, timeout);
+    const health_query own;
+    const health_reports reports = co_await survey.run(own);
+    co_return judge_or_admit(asked, reports);
 }
 
-} // namespace detail
-
-net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
-    detail::health_survey survey(asked, timeout);
-    const detail::health_query own;
-    const detail::health_reports reports = co_await survey.run(own);
-    co_return detail::judge_or_admit(asked, reports);
-}
-
-net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
+[[nodiscard]] net::task<result<>> claim_and_judge(node& asked, net::nanoseconds timeout) {
     // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
     // No id wins a tie, since the loser may have read the winner's report before that had the claim.
-    net::loop& loop = detail::node_access::impl(asked).loop();
-    detail::health_query own{.claim_lifetime = timeout + detail::stop_claim_lifetime};
+    net::loop& loop = node_access::impl(asked).loop();
+    health_query own{.claim_lifetime = timeout + stop_claim_lifetime};
     loop.random_bytes(std::as_writable_bytes(std::span(&own.claim, 1)));
     own.claim |= 1U;
-    detail::health_survey survey(asked, timeout);
-    const detail::health_reports reports = co_await survey.run(own);
-    const cluster_health health = detail::judge_or_admit(asked, reports);
+    health_survey survey(asked, timeout);
+    const health_reports reports = co_await survey.run(own);
+    const cluster_health health = judge_or_admit(asked, reports);
     const auto member = std::ranges::find(health.members, health.asked, &cluster_health::member::id);
     if (member == health.members.end() || member->may_stop()) {
         co_return result<>();
@@ -365,8 +357,26 @@ net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
     // If this fails, the claim expires by itself.
     [[maybe_unused]] const auto withdrawn =
-        co_await detail::send_health_query(asked.rpc().service().get(), own, deadline);
+        co_await send_health_query(asked.rpc().service().get(), own, deadline);
     co_return result<>::rejected(errc::unavailable, member->stop_obstacle);
+}
+
+} // namespace
+
+std::shared_ptr<void> serve_health(node_impl& core, service_host& services) {
+    return std::make_shared<health_reporter>(core, services);
+}
+
+} // namespace detail
+
+// These are no coroutines, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
+
+net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
+    return detail::survey_and_judge(asked, timeout);
+}
+
+net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
+    return detail::claim_and_judge(asked, timeout);
 }
 
 } // namespace phoenix::replication

@@ -15,7 +15,7 @@ verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
     verdicts::detail::health_report report{.disk = verdicts::disk_health::ok};
     report.groups.push_back({.name = "locks", .leader = 1, .term = 1, .can_vote = true});
     for (std::uint64_t node = 1; node <= size; ++node) {
-        report.members.push_back({.node = verdicts::node_id(node)});
+        report.members.push_back({.node = phoenix::node_id(node)});
         report.groups[0].voters.push_back(report.members.back().node);
     }
     verdicts::detail::health_reports reports;
