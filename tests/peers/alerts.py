@@ -77,18 +77,27 @@ def main(*_):
              case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
              case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
              case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
-             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixShardsUnavailable": 1},
-                  [("phoenix_keyspace_unavailable_shards", 'keyspace="keys"', "2x30")]),
+             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixClusterDown": 1},
+                  [("phoenix_health_level", 'area="shards"', "2x30")]),
+             case("a pair is healthy", [RUNS] * 2, 20, {},
+                  [("phoenix_health_level", 'area="none"', "0x30"), ("phoenix_health_tolerated_failures", "", "0x30")]),
+             case("a member stays down", [RUNS] * 2, 20, {"PhoenixClusterDegraded": 1, "PhoenixNoFailureTolerated": 1},
+                  [("phoenix_health_level", 'area="members"', "_x4 1x25"), ("phoenix_health_tolerated_failures", "", "1x4 0x25")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
              case("a first script is refused", [RUNS] * 3, 10, {"PhoenixScriptsRefused": 1}, refused_scripts("_x5 1x90")),
              case("scripts are still refused", [("1x90", "1x90")], 80, {"PhoenixScriptsRefused": 1}, refused_scripts("1x70 2x20")),
              case("scripts are no longer refused", [("1x90", "1x90")], 80, {}, refused_scripts("1x90")),
-             case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
+             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 1x25")])]
     check_cases(promtool, cases, "1m")
     # An evaluation for each minute of a day would take several seconds for each case.
     check_cases(promtool, [backup_case("no backup yet", 0, "0x30", "0x30"),
                            backup_case("one peer has a recent backup", 0, "60x30", "0x9 36000x20", "0x30"),
-                           backup_case("the peer with the recent backup is gone", 0, "60x30", "0x9 36000 stale"),
+                           backup_case("the peer with the recent backup is gone", 2x25")])]
+    with tempfile.TemporaryDirectory() as folder:
+        tests = Path(folder) / "tests.yml"
+        tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))
+        done = subprocess.run([promtool, "test", "rules", tests], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    expect(done.returncode == 0, "60x30", "0x9 36000 stale"),
                            backup_case("backups have stopped", 1, "60x30", "0x30"),
                            backup_case("the peer with the only backup has lost its disk", 1, "60 0x29")], "1h")
 

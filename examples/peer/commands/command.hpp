@@ -289,6 +289,7 @@ void run_info(call& c);
 /// Runs LATENCY like a Redis server on which it is switched off.
 void run_latency(call& c);
 void run_phoenix_forget(call& c);
+void run_phoenix_health(call& c);
 void run_phoenix_lag(call& c);
 void run_phoenix_link(call& c);
 void run_phoenix_peer(call& c);
