@@ -55,15 +55,6 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
-      - alert: PhoenixShardsUnavailable
-        expr: phoenix_keyspace_unavailable_shards > 0
-        for: 1m
-        annotations:
-          summary: "{{ $labels.instance }} reaches no copy of {{ $value }} shards"
-      - alert: PhoenixPeerFenced
-        expr: phoenix_node_fenced == 1
-        annotations:
-          summary: "{{ $labels.instance }} refuses writes, since a later process has its id"
       - alert: PhoenixScriptsRefused
         # A prefix gets its series with its first refusal, which increase() cannot see. One refusal can leave a lock held.
         expr: count by (job, prefix) (increase(phoenix_resp_refused_scripts_total[1h]) > 0 or (phoenix_resp_refused_scripts_total > 0 unless phoenix_resp_refused_scripts_total offset 1h))

@@ -92,12 +92,7 @@ def main(*_):
     # An evaluation for each minute of a day would take several seconds for each case.
     check_cases(promtool, [backup_case("no backup yet", 0, "0x30", "0x30"),
                            backup_case("one peer has a recent backup", 0, "60x30", "0x9 36000x20", "0x30"),
-                           backup_case("the peer with the recent backup is gone", 2x25")])]
-    with tempfile.TemporaryDirectory() as folder:
-        tests = Path(folder) / "tests.yml"
-        tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))
-        done = subprocess.run([promtool, "test", "rules", tests], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    expect(done.returncode == 0, "60x30", "0x9 36000 stale"),
+                           backup_case("the peer with the recent backup is gone", 0, "60x30", "0x9 36000 stale"),
                            backup_case("backups have stopped", 1, "60x30", "0x30"),
                            backup_case("the peer with the only backup has lost its disk", 1, "60 0x29")], "1h")
 

@@ -3,12 +3,13 @@
 
   compiler_cache.py PHOENIX_PEER [--rounds N] [--seed N] [--limit MIB] [--build COMMAND]
 
-By default, it builds Phoenix in a temporary folder, which takes as long as any cold build. Then it compiles a small file
-twice, and expects a hit. The shell runs COMMAND with ccache's settings in its environment.
+By default, it builds Phoenix in a temporary folder. The shell runs COMMAND instead, with ccache's settings in its
+environment. Results from ccache's local storage are sent to the peers, too. At the end, a small file must be a hit.
 """
 
 import os
 import subprocess
+from collections import Counter
 
 import judge
 from full_memory import info
@@ -21,19 +22,19 @@ def main(given, _):
     with Cluster(given.program) as cluster:
         peers = cluster.mesh(["auto"] * 3, options=("--memory-max", f"{given.limit}MiB", "--cache-prefix", "ccache:"))
         folder = cluster.folder
-        settings = os.environ | {"CCACHE_DIR": str(folder / "ccache"), "CCACHE_REMOTE_ONLY": "true",
+        settings = os.environ | {"CCACHE_RESHARE": "true", "CCACHE_STATSLOG": str(folder / "statistics"),
                                  "CCACHE_REMOTE_STORAGE": f"redis://{HOST}:{peers[0].port}|connect-timeout=10000"}
         shell = lambda command: subprocess.run(command, shell=True, check=True, cwd=ROOT, env=settings)
         shell(given.build or f"cmake --preset release -B {folder}/build && cmake --build {folder}/build")
         (folder / "last.c").write_text("int last(void) { return 1; }\n")
         for _ in range(2):
-            shell(f"ccache cc -c {folder}/last.c -o {folder}/last.o")
-        printed = subprocess.run([ccache, "--print-stats"], env=settings, capture_output=True, text=True, check=True)
-        counts = {name: int(count) for name, count in map(str.split, printed.stdout.splitlines())}
+            shell(f"CCACHE_REMOTE_ONLY=true {ccache} cc -c {folder}/last.c -o {folder}/last.o")
+        events = (folder / "statistics").read_text().splitlines()
+        counts, compilations = Counter(events), sum(event.startswith("#") for event in events)
         failures = counts["remote_storage_error"] + counts["remote_storage_timeout"]
         evicted = sum(int(info(peer, "evicted_keys")) for peer in peers)
         stored = int(info(peers[0], "total_net_input_bytes")) >> 20
-        say(f"{counts['cache_miss']} compilations, {stored} MiB stored in {given.limit}, {evicted} evictions, "
+        say(f"{compilations} compilations, {stored} MiB stored in {given.limit}, {evicted} evictions, "
             f"{counts['remote_storage_hit']} hits, {failures} errors")
         expect(failures == 0 and info(peers[0], "total_error_replies") == "0", "expected no errors")
         expect(evicted > 0 and counts["remote_storage_hit"] > 0, "expected evictions, and a hit")

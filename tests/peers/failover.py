@@ -142,7 +142,7 @@ def check_rotation(cluster, peer):
         client("ACL", "SETUSER", "default", f"<{OLD}")
     expect(accepts(NEW) and not accepts(OLD), "expected ACL SETUSER to end the rotation")
     for text, words in (("a\nb\nc\n", "expected one or two passwords"), ("\nb\n", "expected a password"),
-                        ("a\n\nb\n", "expected a password")):
+                        ("a\n\nb\n", "expected a password"), ("a" * 76 + "\nb==\n", "was wrapped")):
         password_file(cluster, text)
         result = subprocess.run([*peer.command, "--check-config"], capture_output=True, text=True)
         expect(result.returncode != 0 and words in result.stderr, f"{text!r}: expected '{words}', found {result.stderr}")

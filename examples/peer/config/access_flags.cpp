@@ -89,6 +89,15 @@ void check_password(std::string_view flag, const std::string& password) {
         throw std::runtime_error(fmt::format("{}: expected one or two passwords, found {} lines in {}", flag,
                                              passwords.size(), path));
     }
+    // base64 and openssl wrap their output at these columns. The short end of one password must not become another.
+    constexpr std::size_t unguessable_bytes = 16;
+    if (const std::size_t first = passwords.front().size();
+        (first == 64 || first == 76) && passwords.back().size() < unguessable_bytes) {
+        throw std::runtime_error(
+            fmt::format("{}: {} looks like one password that was wrapped: join its lines, or put "
+                        "the shorter password first",
+                        flag, path));
+    }
     return passwords;
 }
 

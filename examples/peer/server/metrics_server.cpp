@@ -9,8 +9,8 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/scope_guard.hpp>
-#include <peer/server/status_page.hpp>
 #include <peer/server/health_monitor.hpp>
+#include <peer/server/status_page.hpp>
 #include <peer/server/waiting_room.hpp>
 
 #include <boost/algorithm/string/find.hpp>

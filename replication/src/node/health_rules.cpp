@@ -269,7 +269,8 @@ private:
         } else if (report.disk == disk_health::behind) {
             add_own(degraded, health_area::disks, "gets changes faster than its disk writes them");
         }
-        if (report.memory_max != 0 && report.memory_used > report.memory_max) {
+        const std::uint64_t allowance = report.evicts ? report.memory_max / 8 : 0;
+        if (report.memory_max != 0 && report.memory_used > report.memory_max + allowance) {
             add_own(down, health_area::memory,
                     fmt::format("refuses writes: its memory is full ({} of {} bytes)", report.memory_used,
                                 report.memory_max));

@@ -92,7 +92,7 @@ struct health_report {
     bool claims_stop = false;
     std::uint64_t memory_used = 0;
     std::uint64_t memory_max = 0;
-    /// True if the node has evicted objects. A cache is meant to stay close to the limit.
+    /// True if the node has objects to evict. It then stays close to the limit, and accepts writes up to an eighth above.
     bool evicts = false;
     disk_health disk = disk_health::none;
     /// See member_list::number() and membership::knows_members().

@@ -201,6 +201,10 @@ net::monotonic_time memory_census::evict(net::monotonic_time now) {
     return due;
 }
 
+bool memory_census::has_cached_objects() const noexcept {
+    return root_->evictor_ != nullptr && root_->evictor_->bytes() > 0;
+}
+
 std::uint64_t memory_census::evicted() const noexcept {
     if (evictor_ != nullptr) {
         return evictor_->evicted();

@@ -171,6 +171,9 @@ public:
     /// Evicts objects of any shard if changes from peers call for that. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time evict(net::monotonic_time now);
 
+    /// True if the node has objects that it may evict.
+    [[nodiscard]] bool has_cached_objects() const noexcept;
+
     /// See gc_status::evicted_objects.
     [[nodiscard]] std::uint64_t evicted() const noexcept;
 

@@ -247,9 +247,8 @@ struct group_tuning {
     /// further entries while this many bytes wait for its state machine.
     std::size_t uncommitted_bytes_max = 64UL * 1024 * 1024;
 
-    /// After a snapshot, the latest entries stay in the log for slow followers, up to this number and size.
+    /// After a snapshot, the latest entries stay in the log for slow followers, up to this number and 16 MiB.
     std::size_t trailing_entries = 10'000;
-    std::size_t trailing_bytes = 16UL * 1024 * 1024;
 
     /// A group stops sending heartbeats once it has been idle for this long.
     net::nanoseconds quiet_after = std::chrono::seconds(2);
