@@ -190,11 +190,12 @@ BOOST_FIXTURE_TEST_CASE(the_logs_of_raft_groups_share_a_part_of_a_limit_that_is_
     test_node& only = add();
     only.options.directory = "data";
     only.options.bootstrap_expect = 1;
+    only.options.bootstrap_delay = 0s;
     settle();
     const auto write = [&](int groups, int rounds) {
         for (int number = 0; number < groups * rounds; ++number) {
             raft::kv& map = only.keep<raft::kv>(only->open_kv(std::to_string(number % groups)));
-            BOOST_TEST_REQUIRE(await(only, map.put("key", text_number(0, entry_bytes))).is_ok());
+            await(only, map.put("key", text_number(0, entry_bytes))).throw_if_failed();
         }
         world.run_for(1s);
         return only->status().memory.auxiliary.raft_logs;
