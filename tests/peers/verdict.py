@@ -138,11 +138,12 @@ def check_shard_majority(cluster, operator, _):
     expect(health_of(peers[0])["tolerated_failures"] == 1, "expected shards with three copies to tolerate one failure")
     for peer in peers[3:]:
         peer.kill()
-    operator.sees(peers[0], DOWN, "down: nodes 4, 5 are down.*; the keyspace .* has no majority")
+    operator.sees(peers[0], DEGRADED, "degraded: nodes 4, 5 are down")
+    expect(any("has no majority" in each["text"] for each in health_of(peers[0])["problems"]), "expected the shards to be named")
 
 
 def check_pages(cluster, operator, _):
-    one, = cluster.mesh(["auto"], options=("--placed-prefix", "placed:", "--placed-shards", 1100))
+    one, = cluster.mesh(["auto"], options=("--placed-prefix", "placed:", "--placed-shards", 1100, "--placed-factor", 1))
     operator.sees(one, OK, "ok: the only member is healthy")
     shards = health_of(one)["keyspaces"][0]["shards"]
     expect(shards == [{"replicas": [1], "serving": [1]}] * 1100, f"expected 1100 shards from three pages, found {len(shards)}")

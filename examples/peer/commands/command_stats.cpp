@@ -79,15 +79,20 @@ constexpr std::size_t refused_prefixes_max = 16;
     const std::string_view start = key.substr(0, bytes_max);
     std::size_t last = start.find_first_of(":/.|#");
     if (last == std::string_view::npos) {
-        last = start.find_first_of("_-");
+        // Random tokens contain these two separators as well, so they count only after a short word.
+        constexpr std::size_t word_bytes_max = 16;
+        last = start.substr(0, word_bytes_max + 1).find_first_not_of("abcdefghijklmnopqrstuvwxyz");
+        last = last != std::string_view::npos && (start[last] == '_' || start[last] == '-')
+                   ? last
+                   : std::string_view::npos;
     }
     const std::string_view prefix = start.substr(0, last == std::string_view::npos ? 0 : last + 1);
     const auto is_digit = [](char c) {
         return c >= '0' && c <= '9';
     };
-    // The others would need escapes in INFO, or between quotation marks in a shell.
+    // The others would need escapes in INFO, or between quotation marks in a shell. An @ suggests a mail address.
     const auto is_plain = [](char c) {
-        return c > ' ' && c <= '~' && std::string_view(",='\"\\").find(c) == std::string_view::npos;
+        return c > ' ' && c <= '~' && std::string_view("@,='\"\\").find(c) == std::string_view::npos;
     };
     const bool is_safe =
         std::ranges::all_of(prefix, is_plain) && std::ranges::count_if(prefix, is_digit) <= digits_max;

@@ -63,7 +63,16 @@ exit_code await_stop_permission(const health_arguments& options) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(options.wait_seconds);
     std::random_device random;
     for (std::string shown;;) {
-        const std::string answer = resp_client::printable(ask_health(options, "STOP"));
+        std::string answer;
+        try {
+            answer = resp_client::printable(ask_health(options, "STOP"));
+        } catch (const std::runtime_error& e) {
+            // A hook that ended at the first timeout would let its peer be stopped.
+            if (std::chrono::steady_clock::now() >= deadline) {
+                throw;
+            }
+            answer = e.what();
+        }
         if (answer == "OK") {
             std::cout << options.address << " may stop. The other peers count on that for 30 s.\n";
             return succeeded;

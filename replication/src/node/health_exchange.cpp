@@ -23,7 +23,8 @@ namespace detail {
 
 namespace {
 
-constexpr wire_method health_method{"phoenix.health"};
+/// On the bulk lane, a member would seem silent while a state transfer fills its link.
+constexpr wire_method health_method{.name = "phoenix.health", .lane = codec::lane::control};
 
 /// With these limits, a page fits into a frame of the default size, even with the most voters and replicas.
 constexpr std::size_t groups_per_health_page = 128;
@@ -78,15 +79,17 @@ struct health_query {
         }
         return std::vector<node_id>(found.begin(), found.end());
     };
-    group_report report{.name = status.name,
-                        .leader = status.leader.node,
-                        .term = status.term.value,
-                        .last_entry = status.last.value,
-                        .voters = nodes_of(status.members.voters),
-                        .old_voters = nodes_of(status.members.old_voters),
-                        .can_vote = status.is_running && status.members.is_voter(status.self),
-                        .failure = status.failure.substr(0, health_text_bytes_max),
-                        .alarm = status.alarm.substr(0, health_text_bytes_max)};
+    group_report report{
+        .name = status.name,
+        .leader = status.leader.node,
+        .term = status.term.value,
+        .last_entry = status.last.value,
+        .voters = nodes_of(status.members.voters),
+        .old_voters = nodes_of(status.members.old_voters),
+        .can_vote = status.is_running && status.members.is_voter(status.self),
+        // The exception of a state machine may quote keys or values, which the status page must not show.
+        .failure = status.failure.empty() ? "" : "its log has the reason",
+        .alarm = status.alarm.substr(0, health_text_bytes_max)};
     for (const raft::group_status::follower& each : status.followers) {
         if (each.state == raft::replication_state::restoring ||
             each.state == raft::replication_state::unreliable ||

@@ -60,8 +60,10 @@ private:
         nodes alive = {};
         /// The nodes that can do their part at once.
         nodes fit = {};
+        /// For a shard, the replication factor. Its majority refers to that, even if there are fewer members.
+        std::size_t factor = 0;
 
-        [[nodiscard]] std::size_t majority() const noexcept { return all.size() / 2 + 1; }
+        [[nodiscard]] std::size_t majority() const noexcept { return std::max(all.size(), factor) / 2 + 1; }
 
         [[nodiscard]] bool has_majority() const noexcept { return alive.size() >= majority(); }
     };
@@ -153,8 +155,10 @@ private:
     void weigh(const quorum& needed, const std::string& what) {
         const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
         health_.tolerated_failures = std::min(health_.tolerated_failures, spare);
-        // Waiting cannot save a majority that is lost already, or one that needs all of its nodes.
-        if (!needed.has_majority() || needed.all.size() == needed.majority()) {
+        // Waiting cannot save a majority that is lost already, or one that needs all of its nodes. A silent node may
+        // only have missed one deadline, so it is no evidence of such a loss.
+        const std::size_t silent = needed.all.size() - without(needed.all, silent_).size();
+        if (needed.alive.size() + silent < needed.majority() || needed.all.size() <= needed.majority()) {
             return;
         }
         for (const node_id node : needed.alive) {
@@ -221,10 +225,10 @@ private:
             }
         }
         const nodes absent = keep_if(ids_, [&](node_id node) { return !reports_.contains(node); });
-        const nodes silent = keep_if(absent, [&](node_id node) { return linked.contains(node); });
+        silent_ = keep_if(absent, [&](node_id node) { return linked.contains(node); });
         const nodes ended =
-            keep_if(without(absent, silent), [&](node_id node) { return known_.at(node).has_ended; });
-        const nodes unreached = without(without(absent, silent), ended);
+            keep_if(without(absent, silent_), [&](node_id node) { return known_.at(node).has_ended; });
+        const nodes unreached = without(without(absent, silent_), ended);
         const nodes answered = without(ids_, absent);
         const auto add_absent = [&](const nodes& list, const char* state) {
             if (!list.empty()) {
@@ -242,7 +246,7 @@ private:
         }
         add_absent(ended, "down");
         add_absent(is_cut_off ? nodes() : unreached, "down or cut off");
-        add_absent(silent, "linked, but silent: frozen, overloaded, or behind a network that drops packets");
+        add_absent(silent_, "linked, but silent: frozen, overloaded, or behind a network that drops packets");
     }
 
     void judge_node(node_id node, const health_report& report) {
@@ -293,7 +297,8 @@ private:
         const nodes open = keep_if(ids_, is_open);
         for (const node_id node : open) {
             // A copy on disk survives the stop. It is worth waiting for only if another node is there to take over.
-            const bool is_needed = reports_.size() > 1 || reports_.at(node).disk == disk_health::none;
+            const bool is_needed =
+                reports_.size() > 1 || !silent_.empty() || reports_.at(node).disk == disk_health::none;
             if (ids_.size() > 1 && is_needed && remaining(open, node).empty()) {
                 forbid_stop(node, "no other node that has loaded the data would be left");
             }
@@ -467,7 +472,7 @@ private:
             return std::tuple(!each.second->replicas.empty(), report.list_number,
                               report.phase == node_phase::open);
         });
-        quorum replicas{newest->second->replicas};
+        quorum replicas{.all = newest->second->replicas, .factor = health_.keyspaces.back().factor};
         replicas.alive =
             keep_if(replicas.all, [&](node_id node) { return is_alive(node) && seen.contains(node); });
         const nodes serving =
@@ -491,7 +496,8 @@ private:
             return {down, node_id(), "has no copy"};
         }
         if (!replicas.has_majority()) {
-            return {down, node_id(), "has no majority"};
+            // The copies still serve the level `local`, which is all that caches and phoenix-peer need.
+            return {degraded, node_id(), "has no majority"};
         }
         return {serving.size() < replicas.all.size() ? degraded : ok, node_id(), "lacks a loaded copy"};
     }
@@ -500,6 +506,8 @@ private:
     /// The members, with all that the reports say about each; and their ids.
     std::map<node_id, member_report> known_;
     nodes ids_;
+    /// The members that are linked to one that has answered, but have not answered themselves.
+    nodes silent_;
     cluster_health health_;
 };
 

@@ -56,6 +56,23 @@ BOOST_AUTO_TEST_CASE(nodes_that_all_want_to_stop_do_not_take_their_majority_for_
     BOOST_TEST(stop_permissions(reports) == "nnn");
 }
 
+BOOST_AUTO_TEST_CASE(a_majority_is_not_lost_because_a_linked_voter_has_missed_the_deadline) {
+    auto reports = healthy_reports(3);
+    reports.erase(2);
+    reports.erase(3);
+    BOOST_TEST(stop_permissions(reports).front() == 'y');
+    reports[1].links.push_back({.peer = 2});
+    BOOST_TEST(stop_permissions(reports).front() == 'n');
+}
+
+BOOST_AUTO_TEST_CASE(the_majority_of_a_shard_refers_to_its_factor) {
+    auto reports = healthy_reports(3);
+    for (auto& [node, report] : reports) {
+        report.keyspaces.push_back({"carts", 5, 0, {{verdicts::shard_role::holding, {1, 2, 3}}}});
+    }
+    BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(a_pair_can_be_restarted_but_not_while_one_is_loading) {
     auto reports = healthy_reports(2);
     BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");

@@ -29,7 +29,7 @@ class node;
 enum class health_level : std::uint8_t {
     ok,
     degraded, ///< something is wrong or unknown, but no requests are known to fail
-    down,     ///< a Raft group or a shard lacks its majority, or a node refuses writes
+    down,     ///< a Raft group lacks its majority, a shard has no copy, or a node refuses writes
 };
 
 enum class health_area : std::uint8_t { members, links, raft, shards, disks, memory };
