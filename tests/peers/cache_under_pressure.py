@@ -19,7 +19,7 @@ from full_memory import info
 from judge import expect, say
 from peers.processes import Cluster, within
 from peers.resp import ReplyError, encode
-from raft_group import ask
+from raft_group import ask, until_served
 
 LIMIT = 64 * MIB
 NUMBERS = itertools.count()
@@ -48,7 +48,7 @@ def frozen_replica(peers):
     peers[2].process.send_signal(signal.SIGSTOP)
     put(peers[0], 4000, 2 * LIMIT, others=1)
     peers[2].process.send_signal(signal.SIGCONT)
-    within(60, lambda: peers[2].answers() and len({ask(peer, "DBSIZE") for peer in peers}) == 1, "peer 3 to catch up")
+    within(60, lambda: len({until_served(peer, "DBSIZE") for peer in peers}) == 1, "peer 3 to catch up")
 
 
 def busy_replica(peers):
@@ -57,7 +57,7 @@ def busy_replica(peers):
         for _ in range(500):
             stack.enter_context(peers[1].client())("PING")
         put(peers[0], 4000, LIMIT // 8)
-    within(10, lambda: len({ask(peer, "DBSIZE") for peer in peers}) == 1, "all peers to have the same keys")
+    within(10, lambda: len({until_served(peer, "DBSIZE") for peer in peers}) == 1, "all peers to have the same keys")
 
 
 def changing_sizes(peers):

@@ -116,7 +116,11 @@ class Trial:
 
     def measure(self, episode):
         """Judges the peak since the last call."""
-        time.sleep(2)  # for the count of the data
+        # The peers count their data in the background.
+        counts, latest = None, []
+        while counts != latest:
+            time.sleep(2)
+            counts, latest = latest, [int(info(peer, "used_memory_dataset")) // MIB for peer in self.peers]
         found = []
         for peer in self.peers:
             peak = process_bytes(peer, "VmHWM") - process_bytes(peer, "RssFile") - self.empty

@@ -77,6 +77,12 @@ std::unique_ptr<placed_shard> placed_shards::create(const shard_id& id, std::str
     options.store.unpacked_objects_min /= id.shards;
     options.store.unpacked_objects_max /= id.shards;
     options.gc.copies_bytes_max = options.gc.copies_bytes_max / id.shards + 1;
+    if (const std::size_t limit = node_.ordinary.census().memory_max(); limit != 0) {
+        // After a partition, all shards send their transfers at once, and the frames wait in this node's memory.
+        const std::size_t share =
+            std::max<std::size_t>(limit / 8 / id.shards, options.delta.filled_frame_bytes);
+        options.delta.transfer_window_bytes = std::min(options.delta.transfer_window_bytes, share);
+    }
     // The host knows which channels to wait for. Other replicas serve meanwhile, so a slow peer is never skipped.
     constexpr std::chrono::years never(100);
     options.life.loading = {

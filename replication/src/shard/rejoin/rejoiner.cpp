@@ -50,9 +50,10 @@ net::monotonic_time rejoiner::postpone_transfer(net::monotonic_time now) {
     } else if (host_.is_sending_transfer()) {
         postponed_->active = now;
     }
-    // The peer may be waiting for the same reason, and steady writes may cause one transfer after another.
+    // The next peer may ask only at a repeated announcement. But it may also be waiting for the same reason, and steady
+    // writes may cause one transfer after another.
     const net::nanoseconds stall_max = context_.options.stall_max;
-    return std::min(net::later(postponed_->active, stall_max / 10),
+    return std::min(net::later(postponed_->active, stall_max / 2),
                     net::later(postponed_->since, 6 * stall_max));
 }
 
