@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
-from machine import Failed, Machine, make_root, run  # noqa: E402
+from machine import Failed, Machine, expect_equal, make_root, run  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
 # These units would act on the kernel, the disks or the console of the real machine.
@@ -22,12 +22,6 @@ TLS_CLIENT = "redis-cli -e -p 6380 --tls --cacert certs/authority.crt --cert cer
 SERVED_SERIAL = """{ openssl s_client -connect 127.0.0.1:6380 -CAfile certs/authority.crt -cert certs/app.crt \
     -key certs/app.key 2>/dev/null || true; } | openssl x509 -noout -serial"""
 MAIN_PROCESS = "systemctl show --value --property MainPID phoenix-peer"
-
-
-def expect_equal(found, expected, what):
-    if found != expected:
-        raise Failed(f"{what}: expected {expected!r}, found {found!r}")
-    print(f"right: {what}", flush=True)
 
 
 def guide_blocks():
