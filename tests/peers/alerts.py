@@ -87,7 +87,7 @@ def main(*_):
              case("a first script is refused", [RUNS] * 3, 10, {"PhoenixScriptsRefused": 1}, refused_scripts("_x5 1x90")),
              case("scripts are still refused", [("1x90", "1x90")], 80, {"PhoenixScriptsRefused": 1}, refused_scripts("1x70 2x20")),
              case("scripts are no longer refused", [("1x90", "1x90")], 80, {}, refused_scripts("1x90")),
-             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 1x25")])]
+             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
     check_cases(promtool, cases, "1m")
     # An evaluation for each minute of a day would take several seconds for each case.
     check_cases(promtool, [backup_case("no backup yet", 0, "0x30", "0x30"),
