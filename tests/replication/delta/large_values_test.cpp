@@ -159,7 +159,9 @@ BOOST_AUTO_TEST_CASE(encoding_in_steps_and_forwarding_give_the_same_frames_as_en
 }
 
 BOOST_AUTO_TEST_CASE(a_group_with_large_values_is_sent_in_steps_and_joined_in_one_without_a_copy) {
-    lab bench(2, narrow_window(), picture_types());
+    delta_options options = narrow_window();
+    options.buffer_bytes_kept = options.buffer_bytes_max; // the logs are examined after the acks
+    lab bench(2, options, picture_types());
     bench.connect(0, 1);
     bench.settle();
     const crdt::shared_string value = pixels(0);
