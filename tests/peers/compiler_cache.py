@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""ccache stores a whole build in a cache of three peers that is much too small for it, and is never refused for lack of memory.
+"""ccache stores a whole build in a cache of three peers that is much too small for it, and gets no error.
 
   compiler_cache.py PHOENIX_PEER [--rounds N] [--seed N] [--limit MIB] [--build COMMAND]
 
@@ -8,7 +8,6 @@ environment. Results from ccache's local storage are sent to the peers, too. At 
 """
 
 import os
-import re
 import subprocess
 from collections import Counter
 
@@ -38,10 +37,7 @@ def main(given, _):
         stored = int(info(peers[0], "total_net_input_bytes")) >> 20
         say(f"{compilations} compilations, {stored} MiB stored in {given.limit}, {evicted} evictions, "
             f"{counts['remote_storage_hit']} hits, {failures} errors")
-        # A precompiled header can exceed the largest value of a peer, which has 16 MiB whatever its memory limit is.
-        refusals = ask(peers[0], "INFO", "refusals", "errorstats")
-        oversized = sum(map(int, re.findall(r"reason=protocol,count=(\d+)", refusals)))
-        expect(failures == oversized and "OOM" not in refusals, f"expected only values above 16 MiB to fail, found {refusals}")
+        expect(failures == 0, f"expected no errors, found {ask(peers[0], 'INFO', 'refusals', 'errorstats')}")
         expect(evicted > 0 and counts["remote_storage_hit"] > 0, "expected evictions, and a hit")
 
 

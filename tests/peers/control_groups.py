@@ -192,7 +192,7 @@ def main(given, _):
                       for number in range(4)]
             trial = Trial(given, stack.enter_context(Cluster(given.program)), groups, kind)
             trial.run()
-            ratios |= trial.ratios
+            ratios |= {episode: max(ratio, ratios.get(episode, 0)) for episode, ratio in trial.ratios.items()}
     say(f"at most {max(ratios.values()):.2f} times the larger of the limit and the data")
     excess = [episode for episode, ratio in ratios.items() if ratio > RATIO_MAX]
     expect(not excess, f"expected at most {RATIO_MAX} times, found more in {excess}")

@@ -108,21 +108,20 @@ def save_and_restore(given, random, name):
         saved = answers(peers[0])
         say(f"{name}: {saved[0]} entries in {max(map(used_memory, peers)) / MIB:.1f} of {given.limit} MiB")
 
-        def run(text, verb, *flags, bound=1.3):
+        def run(text, verb, *flags):
             for peer in peers:
                 peak_memory(peer)
             admin.expect(0, text, verb, cluster.folder / "night", *flags, at=peers[0])
             until(lambda: all(answers(peer) == saved for peer in peers), "all peers to have the saved data")
             ratio = max((peak_memory(peer) - before) / limit for peer, before in zip(peers, empty))
             say(f"  {' '.join((verb, *flags))}: at most {ratio:.2f} times the limit above an empty peer")
-            expect(ratio <= bound or not is_bounded, f"expected at most {bound} times the limit")
+            expect(ratio <= 1.3 or not is_bounded, "expected at most 1.3 times the limit")
 
         run("Saved", "backup")
         ask(peers[0], "FLUSHALL")
         until(lambda: not any(until_served(peer, "DBSIZE") for peer in peers), "the FLUSHALL to reach all peers")
         run(" restored, 0 present", "restore")
-        # A consensus key is replaced only if no number in it would fall, so both of its values must be in memory.
-        run(" restored, 0 present", "restore", "--overwrite", bound=1.5 if name.startswith("consensus") else 1.3)
+        run(" restored, 0 present", "restore", "--overwrite")
 
 
 def add_options(parser):
