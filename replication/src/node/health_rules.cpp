@@ -30,7 +30,7 @@ public:
 
     [[nodiscard]] cluster_health judge() && {
         list_members();
-        list_broken_links();
+        list_links();
         judge_absence();
         for (const auto& [node, report] : reports_) {
             judge_node(node, report);
@@ -49,6 +49,8 @@ public:
 
 private:
     using nodes = std::vector<node_id>;
+    /// The lower id comes first.
+    using node_pair = std::pair<node_id, node_id>;
     using enum health_level;
 
     /// The reports about one group or shard, by node.
@@ -164,12 +166,20 @@ private:
                                    [&](node_id node) { return neighbours(node, list).size() >= majority; });
     }
 
+    /// True if `node` has a link to all others in `list`. A link that is not broken need not exist, since the mesh may
+    /// be partial by design.
+    [[nodiscard]] bool is_hub(node_id node, const nodes& list) const {
+        return std::ranges::all_of(list, [&](node_id other) {
+            const node_pair ends = std::minmax(node, other);
+            return other == node || (links_.contains(ends) && !broken_links_.contains(ends));
+        });
+    }
+
     /// Lowers the tolerated failures, and keeps the nodes from stopping on which the majority of `what` depends.
     void weigh(const quorum& needed, const std::string& what) {
         const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
         // One node with links to all others must survive, too.
-        const nodes hubs =
-            keep_if(needed.fit, [&](node_id node) { return neighbours(node, needed.fit) == needed.fit; });
+        const nodes hubs = keep_if(needed.fit, [&](node_id node) { return is_hub(node, needed.fit); });
         health_.tolerated_failures =
             std::min({health_.tolerated_failures, spare, std::max<std::size_t>(hubs.size(), 1) - 1});
         // Waiting cannot save a majority that is lost already, or one that needs all of its nodes. A silent node may
@@ -334,9 +344,12 @@ private:
 
     // --- Links.
 
-    /// Only links that a node tries to have can be missing, since the mesh may be partial by design.
-    void list_broken_links() {
+    /// Only links that a node tries to have can be broken, since the mesh may be partial by design.
+    void list_links() {
         for (const auto& [node, report] : reports_) {
+            for (const link_report& each : report.links) {
+                links_.emplace(std::minmax(node, each.peer));
+            }
             for (const member_report& each : report.members) {
                 if (each.lacks_link && reports_.contains(each.node)) {
                     broken_links_.emplace(std::minmax(node, each.node));
@@ -562,8 +575,10 @@ private:
     nodes ids_;
     /// The members that are linked to one that has answered, but have not answered themselves.
     nodes silent_;
-    /// The pairs of nodes that have answered, but lack a link. The lower id comes first.
-    std::set<std::pair<node_id, node_id>> broken_links_;
+    /// The links that at least one of their ends has reported.
+    std::set<node_pair> links_;
+    /// The pairs of nodes that have answered, but lack a link that one of them tries to have.
+    std::set<node_pair> broken_links_;
     cluster_health health_;
 };
 

@@ -10,7 +10,7 @@ namespace {
 
 namespace verdicts = phoenix::replication;
 
-/// The reports of the nodes 1 to `size`, which are all voters of a group that node 1 leads.
+/// The reports of the nodes 1 to `size`, which form a full mesh, and are all voters of a group that node 1 leads.
 verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
     verdicts::detail::health_report report{.disk = verdicts::disk_health::ok};
     report.groups.push_back({.name = "locks", .leader = 1, .term = 1, .can_vote = true});
@@ -21,6 +21,11 @@ verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
     verdicts::detail::health_reports reports;
     for (const auto& each : report.members) {
         reports[each.node] = report;
+        for (const auto& other : report.members) {
+            if (other.node != each.node) {
+                reports[each.node].links.push_back({.peer = other.node});
+            }
+        }
     }
     return reports;
 }
@@ -60,6 +65,7 @@ BOOST_AUTO_TEST_CASE(a_majority_is_not_lost_because_a_linked_voter_has_missed_th
     auto reports = healthy_reports(3);
     reports.erase(2);
     reports.erase(3);
+    reports[1].links.clear();
     BOOST_TEST(stop_permissions(reports).front() == 'y');
     reports[1].links.push_back({.peer = 2});
     BOOST_TEST(stop_permissions(reports).front() == 'n');
@@ -98,6 +104,15 @@ BOOST_AUTO_TEST_CASE(the_only_voter_that_reaches_both_others_may_not_stop) {
         BOOST_TEST(stop_permissions(reports) == (size == 3 ? "nyy" : "yyyyy"));
         BOOST_TEST(judge_health(1, reports).tolerated_failures == (size == 3 ? 0U : 2U));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_star_is_healthy_but_tolerates_no_failure) {
+    auto reports = healthy_reports(3);
+    reports[2].links = reports[3].links = {{.peer = 1}};
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");
+    BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
+    // As in a pair, waiting would not help.
+    BOOST_TEST(stop_permissions(reports) == "yyy");
 }
 
 BOOST_AUTO_TEST_CASE(the_only_copy_of_a_shard_may_stop_only_with_a_disk_or_as_a_cache) {

@@ -103,7 +103,7 @@ struct cluster_health {
     /// One sentence: the first problem and the outage that follows it, or that all is well.
     std::string summary = {};
     /// The number of further nodes, whichever they are, that can fail before a Raft group, a shard or the members lose
-    /// their majority. A healthy cluster of one or two nodes has 0.
+    /// their majority. A healthy cluster of one or two nodes has 0. In a partial mesh, this is a lower bound.
     std::size_t tolerated_failures = 0;
     /// Causes, such as a dead member or a full disk, come before their consequences.
     std::vector<problem> problems = {};
