@@ -377,9 +377,10 @@ net::task<> client_impl::compare() {
     if (is_comparable) {
         ++status_.comparisons;
     } else {
-        loop_.log(net::log_level::warning, client_component, "copy_not_compared",
-                  "the copy cannot be compared with the member's objects: expected the same secret, repair "
-                  "method and versions of types");
+        loop_.log(
+            net::log_level::warning, client_component, "copy_not_compared",
+            "the copy cannot be compared with the member's objects: expected the same secret, repair "
+            "method and versions of types, and at most eight selections of types among the member's clients");
     }
 }
 
