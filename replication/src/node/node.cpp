@@ -93,7 +93,7 @@ void node_options::validate() const {
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
     expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
-    expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
+    expect(bootstrap_expect <= raft::configuration::voters_max, "bootstrap_expect", "at most 32");
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
            "at most the number of `members`");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");

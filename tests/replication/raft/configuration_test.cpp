@@ -66,7 +66,7 @@ void check_rotations(const configuration& group, std::size_t nodes) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
-    for (std::uint64_t size = 1; size <= configuration::members_max; ++size) {
+    for (std::uint64_t size = 1; size <= configuration::voters_max; ++size) {
         configuration group;
         group.voters = nodes_between(1, size);
         group.learners = nodes_between(node_id(size + 1), size + 2);
@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
 
 BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_joining) {
     configuration full;
-    for (node_id node = 1; node <= configuration::members_max; ++node) {
+    for (node_id node = 1; node <= configuration::voters_max; ++node) {
         full.voters.push_back({{node, 1}});
     }
     full.learners.push_back({.id = {1, 2}, .is_joining = true}); // replaces a voter

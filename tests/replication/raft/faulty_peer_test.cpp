@@ -90,7 +90,7 @@ struct forging_lab : service_lab {
 }
 
 [[nodiscard]] configuration too_many_voters() {
-    std::vector<node_id> nodes(configuration::members_max + 1);
+    std::vector<node_id> nodes(configuration::voters_max + 1);
     std::iota(nodes.begin(), nodes.end(), 1);
     return members(nodes);
 }

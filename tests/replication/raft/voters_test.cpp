@@ -292,12 +292,22 @@ BOOST_AUTO_TEST_CASE(a_learner_that_is_lost_before_its_promotion_frees_the_vote)
     BOOST_TEST((changes[0].node == 4 && changes[0].kind == member_kind::learner));
 }
 
+BOOST_AUTO_TEST_CASE(every_member_of_a_large_cluster_can_write) {
+    constexpr std::size_t size = 40;
+    service_lab here({.nodes = size, .has_disks = false, .is_bootstrapped = false, .bootstrap_expect = 3});
+    here.await_in_steps(1s, [&] { return here.status(1).members.all().size() == size; }, 10s);
+    for (node_id id = 1; id <= size; ++id) {
+        BOOST_TEST(here.propose(id, "tea").is_ok());
+    }
+    BOOST_TEST(here.state(node_id(size)).all().size() == size);
+}
+
 BOOST_AUTO_TEST_CASE(a_full_group_makes_room_for_a_member_of_another_zone_once_that_zone_is_known) {
-    planning_lab here(configuration::members_max - 1);
-    here.wanted.linked.push_back({99});
+    planning_lab here(configuration::learners_max - 1);
+    here.wanted.linked.push_back({999});
     std::optional<std::uint64_t> zone;
     here.wanted.zone_of = [&zone](node_id node) {
-        return node == 99 ? zone : std::optional<std::uint64_t>(1);
+        return node == 999 ? zone : std::optional<std::uint64_t>(1);
     };
     here.take_down(7);
     BOOST_TEST(here.plan_after(10s).empty());
@@ -305,7 +315,7 @@ BOOST_AUTO_TEST_CASE(a_full_group_makes_room_for_a_member_of_another_zone_once_t
     const std::vector<member_change> changes = here.plan_after(0s);
     BOOST_TEST_REQUIRE(changes.size() == 2U);
     BOOST_TEST((changes[0].node == 7 && !changes[0].kind));
-    BOOST_TEST((changes[1].node == 99 && changes[1].kind == member_kind::learner));
+    BOOST_TEST((changes[1].node == 999 && changes[1].kind == member_kind::learner));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

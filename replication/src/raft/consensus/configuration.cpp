@@ -3,7 +3,8 @@
 
 #include <fmt/format.h>
 
-#include <array>
+#include <algorithm>
+#include <iterator>
 #include <string>
 
 namespace phoenix::replication::raft {
@@ -39,9 +40,9 @@ void expect(bool is_met, const std::string& expected) {
 }
 
 /// Checks a list of voters or of learners.
-void check_list(const std::vector<member>& members, const std::string& name) {
-    expect(members.size() <= configuration::members_max,
-           fmt::format("at most {} {}, found {}", configuration::members_max, name, members.size()));
+void check_list(const std::vector<member>& members, const std::string& name, std::size_t size_max) {
+    expect(members.size() <= size_max,
+           fmt::format("at most {} {}, found {}", size_max, name, members.size()));
     for (std::size_t at = 0; at < members.size(); ++at) {
         expect(static_cast<bool>(members[at].id), "the ids of all " + name + " to be set");
         expect(at == 0 || members[at - 1].id < members[at].id,
@@ -76,14 +77,11 @@ configuration configuration::promoting(member learner) const {
 }
 
 std::vector<member> configuration::all() const {
-    std::vector<member> found;
-    for (const std::vector<member>* const list : std::array{&voters, &old_voters, &learners}) {
-        for (const member& each : *list) {
-            if (!contains(found, each.id)) {
-                found.push_back(each);
-            }
-        }
-    }
+    std::vector<member> found = voters;
+    std::ranges::copy_if(old_voters, std::back_inserter(found),
+                         [this](const member& each) { return !contains(voters, each.id); });
+    std::ranges::copy_if(learners, std::back_inserter(found),
+                         [this](const member& each) { return !is_voter(each.id); });
     std::ranges::sort(found, {}, &member::id);
     return found;
 }
@@ -95,16 +93,16 @@ std::uint32_t configuration::priority_of(const member_id& id) const noexcept {
 
 void configuration::validate() const {
     expect(!voters.empty(), "at least one voter");
-    check_list(voters, "voters");
-    check_list(old_voters, "old voters");
-    check_list(learners, "learners");
+    check_list(voters, "voters", voters_max);
+    check_list(old_voters, "old voters", voters_max);
+    check_list(learners, "learners", learners_max);
     // The leader promotes joining learners without a further check. If that could exceed the limit, the followers would
     // refuse its entry. A learner that replaces a voter of the same node adds no vote.
     const auto joining = std::ranges::count_if(learners, [&](const member& each) {
         return each.is_joining && find_node(voters, each.id.node) == nullptr;
     });
-    expect(voters.size() + static_cast<std::size_t>(joining) <= members_max,
-           fmt::format("at most {} voters, including those that are joining", members_max));
+    expect(voters.size() + static_cast<std::size_t>(joining) <= voters_max,
+           fmt::format("at most {} voters, including those that are joining", voters_max));
     for (const member& each : learners) {
         expect(!contains(voters, each.id),
                fmt::format("node {} to be a voter or a learner, not both", each.id.node));

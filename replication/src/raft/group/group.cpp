@@ -101,7 +101,7 @@ net::task<> group::force_bootstrap() {
 void group::follow_members(std::size_t voters_max) noexcept {
     PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called right after open_group()",
                    hosted_->name());
-    hosted_->voters_wanted = std::min(voters_max, configuration::members_max);
+    hosted_->voters_wanted = std::min(voters_max, configuration::voters_max);
 }
 
 bool group::follows_members() const noexcept {

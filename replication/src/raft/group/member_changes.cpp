@@ -44,8 +44,8 @@ public:
         const std::optional<refusal> why = std::exchange(*refused_, std::nullopt);
         if (why == refusal::invalid_members) {
             refuse_request(group_, action_,
-                           fmt::format("expected from 1 to {} voters, and at most as many learners",
-                                       configuration::members_max));
+                           fmt::format("expected from 1 to {} voters, and at most {} learners",
+                                       configuration::voters_max, configuration::learners_max));
         }
         if (why == refusal::no_new_quorum) {
             refuse_request(group_, action_, std::string(to_string(*why)));

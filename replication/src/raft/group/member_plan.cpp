@@ -210,7 +210,7 @@ private:
 
     /// One place stays free for a voter that joins again with a new directory.
     [[nodiscard]] bool has_room_for_learner() const noexcept {
-        return members_.learners.size() + added_learners_ + 1 < configuration::members_max;
+        return members_.learners.size() + added_learners_ + 1 < configuration::learners_max;
     }
 
     /// True for a learner that is about to become an additional voter.

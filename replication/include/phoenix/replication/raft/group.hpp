@@ -62,7 +62,9 @@ void remove_node(std::vector<member>& from, node_id node);
 /// While the voters change, the configuration is joint: a decision then needs a majority of the old voters and a
 /// majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
 struct configuration {
-    static constexpr std::size_t members_max = 32;
+    static constexpr std::size_t voters_max = 32;
+    /// Only its members can use a group, so it has room for all nodes of a Raft-managed member list.
+    static constexpr std::size_t learners_max = 256;
 
     /// A random id chosen when the group is bootstrapped or recovered. It distinguishes groups that have the same name.
     std::uint64_t cluster_id = 0;
@@ -136,7 +138,7 @@ private:
     template <class NumberOf>
     [[nodiscard]] static std::uint64_t reached_by(const std::vector<member>& among, NumberOf& number_of) {
         // An insertion sort, the highest first. For so few numbers, it is cheaper than std::nth_element.
-        std::array<std::uint64_t, members_max> numbers;
+        std::array<std::uint64_t, voters_max> numbers;
         std::size_t count = 0;
         for (const member& each : among) {
             const std::uint64_t number = number_of(each.id);
