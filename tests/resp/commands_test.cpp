@@ -428,7 +428,7 @@ BOOST_AUTO_TEST_CASE(info_explains_why_peers_are_not_linked) {
             std::string::npos,
         info);
     BOOST_TEST(
-        info.find("\r\nphoenix_refused0:peer=4,address=10.0.0.4:5000,at=12,reason=clocks; by:1 h\r\n") !=
+        info.find("\r\nphoenix_refused_peer0:peer=4,address=10.0.0.4:5000,at=12,reason=clocks; by:1 h\r\n") !=
             std::string::npos,
         info);
     BOOST_TEST(info.find("phoenix_unlinked1") == std::string::npos, info);

@@ -366,8 +366,9 @@ std::string describe_targets(const replication::node_status& status) {
     }
     number = 0;
     for (const replication::refusal_status& each : status.refusals) {
-        text += fmt::format("phoenix_refused{}:peer={},address={},at={},reason={}\r\n", number++, each.node,
-                            field_value(each.address), seconds_since_1970(each.at), field_value(each.reason));
+        text +=
+            fmt::format("phoenix_refused_peer{}:peer={},address={},at={},reason={}\r\n", number++, each.node,
+                        field_value(each.address), seconds_since_1970(each.at), field_value(each.reason));
     }
     return text;
 }
