@@ -84,6 +84,25 @@ struct lock_lab : kv_lab {
 
 } // namespace
 
+BOOST_AUTO_TEST_CASE(a_lock_in_a_group_that_nobody_creates_logs_the_reason) {
+    kv_lab here({.is_bootstrapped = false, .has_kv = true});
+    here.spawn(here.at(1), here.map(1).with_lock("kettle", "ann", 3s, work_with_cleanup));
+    here.world.run_for(11s);
+    BOOST_TEST(here.at(1).has_event("raft_lock_delayed"));
+    BOOST_TEST(here.at(1).has_said("bootstrap_expect"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_missing_majority_is_logged_but_a_wait_for_the_holder_is_not, lock_lab) {
+    ask(1, "ann");
+    ask(2, "bob");
+    partition({3});
+    ask(3, "carol");
+    world.run_for(11s);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(at(id).has_event("raft_lock_delayed") == (id == 3));
+    }
+}
+
 BOOST_FIXTURE_TEST_CASE(waiters_get_the_lock_in_order_and_do_not_poll, lock_lab) {
     const kv_mirror& leaders = mirror(3, "lock");
     const contender& ann = ask(1, "ann", 10s);

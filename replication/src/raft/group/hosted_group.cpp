@@ -756,8 +756,11 @@ std::string hosted_group::diagnose() const {
     }
     const configuration& members = core_->log().members();
     if (members.voters.empty()) {
+        const std::string advice = context_.options.bootstrap_expect == 0
+                                       ? ". In a new cluster, set bootstrap_expect, or bootstrap by hand"
+                                       : "";
         return "the group was not bootstrapped yet, or this node was not added to it" +
-               (bootstrap_obstacle.empty() ? std::string() : ": " + bootstrap_obstacle);
+               (bootstrap_obstacle.empty() ? advice : ": " + bootstrap_obstacle);
     }
     if (!members.has(core_->self())) {
         return "this node is not a member of the group";

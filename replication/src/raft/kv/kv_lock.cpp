@@ -6,6 +6,7 @@
 #include <phoenix/net/when_any.hpp>
 
 #include "raft/group/hosted_group.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 
@@ -20,6 +21,8 @@ namespace {
 /// The pause after a request that has failed.
 constexpr net::nanoseconds lock_retry_pause = std::chrono::milliseconds(20);
 constexpr net::nanoseconds rejection_pause = std::chrono::milliseconds(500);
+/// This is longer than an election, and than the default delay of a bootstrap.
+constexpr net::nanoseconds claim_patience = std::chrono::seconds(10);
 
 } // namespace
 
@@ -63,12 +66,24 @@ net::task<result<>> kv_lock::run(kv map, std::shared_ptr<kv_machine> machine, re
 }
 
 net::task<> kv_lock::run_shielded() {
-    co_await net::when_any(try_until_done(), forward_cancellation());
+    co_await net::when_any(try_until_done(), forward_cancellation(), warn_of_delay());
 }
 
 net::task<> kv_lock::forward_cancellation() {
     co_await cancelled_.wait();
     changed_.set();
+    co_await net::sleep_until(net::no_deadline);
+}
+
+net::task<> kv_lock::warn_of_delay() {
+    // Other requests fail with the reason. A lock keeps trying, so its caller would never learn it.
+    do {
+        co_await net::sleep_for(claim_patience);
+    } while (entry_->first != lease_id());
+    const std::string reason = group_.diagnose();
+    loop_.log(net::log_level::warning, raft_component, "raft_lock_delayed",
+              fmt::format("group {} has not accepted the request for a lock yet: {}", group_.name(), reason),
+              {{"group", group_.name()}, {"reason", reason}});
     co_await net::sleep_until(net::no_deadline);
 }
 

@@ -38,6 +38,8 @@ private:
 
     [[nodiscard]] net::task<> run_shielded();
     [[nodiscard]] net::task<> forward_cancellation();
+    /// Logs the obstacle if the group does not accept the claim for a long time. Ends only if it is cancelled.
+    [[nodiscard]] net::task<> warn_of_delay();
     /// Claims the lock until `result_` is set, or is_stopped().
     [[nodiscard]] net::task<> try_until_done();
     /// Sets the lease, unless the claim fails.
