@@ -68,6 +68,8 @@ class Client:
 
     def write(self, crdt, key, action, operation=b"", lifetime_us=0):
         """Returns once the member and this copy have the change. Raises Rejected if the member refuses it."""
+        if type_id(crdt) not in self.link.welcome.typeIds:
+            raise Rejected(f"expected a type that the node has, found {crdt.name.decode()}")
         reply = self._call("phoenix.write", "ClientWrite", type=type_id(crdt), key=key, action=action,
                            operation=operation, lifetimeUs=lifetime_us)
         if reply.outcome >= 2:

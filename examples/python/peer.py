@@ -89,7 +89,8 @@ if __name__ == "__main__":
     try:
         main()
     except (ConnectionRefusedError, TimeoutError) as error:
-        sys.exit(f"peer.py: {error}: check that the node runs, and listens for its peers at this address")
+        sys.exit(f"peer.py: {error}: check that the node runs, and listens for its peers at this address "
+                 "(--listen, not --resp)")
     except (OSError, Rejected, ValueError) as error:
         sys.exit(f"peer.py: {error}")
     except KeyboardInterrupt:

@@ -46,7 +46,7 @@ constexpr row table[] = {
      "pauses"},
     {ECONNABORTED, retry::now, "the connection was aborted before it was accepted: accept the next one"},
     {ECONNREFUSED, retry::later,
-     "connection refused: nothing listens there; start the peer or correct the address"},
+     "connection refused: nothing listens there; start the server or correct the address"},
     {ECONNRESET, retry::later,
      "connection reset: the peer died, or closed the connection before it had read all data; connect anew"},
     {EPIPE, retry::later, "broken pipe: the connection was closed for sending; connect anew"},

@@ -78,7 +78,7 @@ BOOST_AUTO_TEST_CASE(messages_suggest_a_remedy) {
     BOOST_TEST(contains(make_error(EMFILE).message(), "RLIMIT_NOFILE"));
     BOOST_TEST(contains(make_error(ENFILE).message(), "fs.file-max"));
     BOOST_TEST(contains(make_error(ENOMEM).message(), "RLIMIT_MEMLOCK"));
-    BOOST_TEST(contains(make_error(ECONNREFUSED).message(), "start the peer"));
+    BOOST_TEST(contains(make_error(ECONNREFUSED).message(), "start the server"));
     BOOST_TEST(contains(make_error(EADDRINUSE).message(), "choose another"));
     BOOST_TEST(contains(make_error(ENETUNREACH).message(), "routes"));
 }

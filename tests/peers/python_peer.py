@@ -107,6 +107,8 @@ def changes_flow_both_ways(ports, nodes):
         expect_equal_roots(client)
         client.update(Names, b"guests", "add", b"Cy")
         expect_error(Rejected, "expected", client.update, Counter, b"hits", "increment", -1)
+        unknown = type("Unknown", (Counter,), {"name": b"tally"})
+        expect_error(Rejected, "found tally", client.update, unknown, b"hits", "increment", 1)
         expect_equal_roots(client)
     for node in nodes:
         node.expect("300 greetings from Cy")

@@ -43,6 +43,9 @@ result<acknowledgements> consistency_level::check(acknowledgements found, outcom
     result<> status;
     if (!is_met_by(found)) {
         status = {failure, errc::level_not_met, "level not met: " + to_string(found)};
+        if (is_durable() && found.nodes.empty()) {
+            status.reason += "; a durable level counts only nodes with a directory";
+        }
     }
     return {std::move(status), std::move(found)};
 }

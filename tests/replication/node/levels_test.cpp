@@ -288,7 +288,8 @@ BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a
 
 BOOST_AUTO_TEST_CASE(a_node_without_a_disk_never_acknowledges_a_durable_write) {
     BOOST_TEST(levels_lab({}).write(1, consistency_level::nodes(1).durable()) ==
-               "level not met: acknowledged by none; missing 1, 2, 3");
+               "level not met: acknowledged by none; missing 1, 2, 3; a durable level counts only nodes with "
+               "a directory");
 }
 
 BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the_first_write) {
