@@ -482,7 +482,7 @@ def names_of(given):
 
     admin = judge.program_beside(given.program, "admin")
     names = {f"phoenix-peer {flag}" for flag in flags(given.program)}
-    for subcommand in re.findall(r"^  (\w+)", output_of(admin, "--help").partition("Subcommands:")[2], re.M):
+    for subcommand in re.findall(r"^  ([\w-]+)", output_of(admin, "--help").partition("Subcommands:")[2], re.M):
         names |= {f"phoenix-admin {subcommand} {flag}" for flag in flags(admin, subcommand)}
     table = (ROOT / "docs/reference/metrics.md").read_text()
     names |= {f"{kind} {name}" for name, kind in re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", table, re.M)}
