@@ -154,32 +154,34 @@ private:
                        [&](node_id node) { return node != stopping && !reports_.at(node).claims_stop; });
     }
 
-    /// Returns the nodes of `list` to which `node` has no broken link.
-    [[nodiscard]] nodes neighbours(node_id node, const nodes& list) const {
+    using link_test = std::function<bool(node_pair)>;
+
+    /// Returns the nodes of `list` to which `node` has a link, and that node itself.
+    [[nodiscard]] static nodes neighbours(node_id node, const nodes& list, const link_test& has_link) {
         return keep_if(list,
-                       [&](node_id other) { return !broken_links_.contains(std::minmax(node, other)); });
+                       [&](node_id other) { return other == node || has_link(std::minmax(node, other)); });
     }
 
     /// True if one of the nodes has links to enough others. A leader needs direct links to its majority.
-    [[nodiscard]] bool can_gather(std::size_t majority, const nodes& list) const {
-        return std::ranges::any_of(list,
-                                   [&](node_id node) { return neighbours(node, list).size() >= majority; });
-    }
-
-    /// True if `node` has a link to all others in `list`. A link that is not broken need not exist, since the mesh may
-    /// be partial by design.
-    [[nodiscard]] bool is_hub(node_id node, const nodes& list) const {
-        return std::ranges::all_of(list, [&](node_id other) {
-            const node_pair ends = std::minmax(node, other);
-            return other == node || (links_.contains(ends) && !broken_links_.contains(ends));
-        });
+    [[nodiscard]] static bool can_gather(std::size_t majority, const nodes& list, const link_test& has_link) {
+        return std::ranges::any_of(
+            list, [&](node_id node) { return neighbours(node, list, has_link).size() >= majority; });
     }
 
     /// Lowers the tolerated failures, and keeps the nodes from stopping on which the majority of `what` depends.
     void weigh(const quorum& needed, const std::string& what) {
         const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
+        const auto is_up = [this](node_pair ends) {
+            return links_.contains(ends) && !broken_links_.contains(ends);
+        };
+        // In a mesh that is partial by design, it is useless to wait for the other links.
+        const auto may_come_up = [&](node_pair ends) {
+            return links_.contains(ends) || broken_links_.contains(ends) || !has(needed.fit, ends.first) ||
+                   !has(needed.fit, ends.second);
+        };
         // One node with links to all others must survive, too.
-        const nodes hubs = keep_if(needed.fit, [&](node_id node) { return is_hub(node, needed.fit); });
+        const nodes hubs = keep_if(
+            needed.fit, [&](node_id node) { return neighbours(node, needed.fit, is_up) == needed.fit; });
         health_.tolerated_failures =
             std::min({health_.tolerated_failures, spare, std::max<std::size_t>(hubs.size(), 1) - 1});
         // Waiting cannot save a majority that is lost already, or one that needs all of its nodes. A silent node may
@@ -193,9 +195,11 @@ private:
                 forbid_stop(node,
                             fmt::format("{} would lose its majority, since {} down, behind or about to stop",
                                         what, subject(without(without(needed.all, left), {node}))));
-            } else if (!can_gather(needed.majority(), left)) {
-                forbid_stop(node, fmt::format("{} would lose its majority, since links between {} are broken",
-                                              what, named(left)));
+            } else if (!can_gather(needed.majority(), left, is_up) &&
+                       can_gather(needed.majority(), without(needed.all, {node}), may_come_up)) {
+                forbid_stop(node,
+                            fmt::format("{} would lose its majority, since links between {} are missing",
+                                        what, named(left)));
             }
         }
     }

@@ -115,6 +115,16 @@ BOOST_AUTO_TEST_CASE(a_star_is_healthy_but_tolerates_no_failure) {
     BOOST_TEST(stop_permissions(reports) == "yyy");
 }
 
+BOOST_AUTO_TEST_CASE(one_of_two_hubs_may_not_stop_while_the_other_is_away) {
+    auto reports = healthy_reports(5);
+    reports[3].links = reports[4].links = reports[5].links = {{.peer = 1}, {.peer = 2}};
+    BOOST_TEST(stop_permissions(reports) == "yyyyy");
+    reports[2].claims_stop = true;
+    BOOST_TEST(stop_permissions(reports) == "nyyyy");
+    reports.erase(2);
+    BOOST_TEST(stop_permissions(reports) == "nyyyy");
+}
+
 BOOST_AUTO_TEST_CASE(the_only_copy_of_a_shard_may_stop_only_with_a_disk_or_as_a_cache) {
     for (const bool is_cache : {false, true}) {
         auto reports = healthy_reports(3);
