@@ -53,8 +53,9 @@ void life_cycle::release(net::monotonic_time now) {
 }
 
 void life_cycle::set_has_data(bool has_data) {
-    evidence_.reset();
-    if (!has_data) {
+    if (has_data) {
+        evidence_.reset();
+    } else {
         evidence_.emplace(acks_);
     }
 }
