@@ -101,6 +101,9 @@ BOOST_FIXTURE_TEST_CASE(a_missing_majority_is_logged_but_a_wait_for_the_holder_i
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(at(id).has_event("raft_lock_delayed") == (id == 3));
     }
+    partition({2});
+    world.run_for(21s);
+    BOOST_TEST(at(2).has_event("raft_lock_delayed"));
 }
 
 BOOST_FIXTURE_TEST_CASE(waiters_get_the_lock_in_order_and_do_not_poll, lock_lab) {

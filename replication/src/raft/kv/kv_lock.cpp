@@ -36,7 +36,7 @@ bool kv::held_lock::is_valid() const noexcept {
 kv_lock::kv_lock(kv& map, kv_machine& machine, const request& wanted)
     : map_(map), machine_(machine), group_(machine.feed().group()), loop_(group_.context().loop),
       wanted_(wanted), held_(loop_, wanted.key),
-      entry_(machine.feed().claimants.emplace(lease_id(), &changed_)) {}
+      entry_(machine.feed().claimants.emplace(lease_id(), &changed_)), renewed_at_(loop_.now()) {}
 
 kv_lock::~kv_lock() {
     machine_.feed().claimants.erase(entry_);
@@ -77,12 +77,15 @@ net::task<> kv_lock::forward_cancellation() {
 
 net::task<> kv_lock::warn_of_delay() {
     // Other requests fail with the reason. A lock keeps trying, so its caller would never learn it.
+    const auto asked_at = [this] {
+        return entry_->first == lease_id() ? renewed_at_ : renewed_at_ + wanted_.length / 3;
+    };
     do {
         co_await net::sleep_for(claim_patience);
-    } while (entry_->first != lease_id());
+    } while (is_stopped() || loop_.now() < asked_at() + claim_patience);
     const std::string reason = group_.diagnose();
     loop_.log(net::log_level::warning, raft_component, "raft_lock_delayed",
-              fmt::format("group {} has not accepted the request for a lock yet: {}", group_.name(), reason),
+              fmt::format("a lock is waiting for group {}: {}", group_.name(), reason),
               {{"group", group_.name()}, {"reason", reason}});
     co_await net::sleep_until(net::no_deadline);
 }
@@ -135,6 +138,7 @@ void kv_lock::set_lease(lease_id lease) noexcept {
     auto own = claimants.extract(entry_);
     own.key() = lease;
     entry_ = claimants.insert(std::move(own));
+    renewed_at_ = loop_.now();
     has_ended_ = false;
     held_.fencing_number_ = kv::absent;
 }

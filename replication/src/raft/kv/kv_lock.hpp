@@ -38,7 +38,7 @@ private:
 
     [[nodiscard]] net::task<> run_shielded();
     [[nodiscard]] net::task<> forward_cancellation();
-    /// Logs the obstacle if the group does not accept the claim for a long time. Ends only if it is cancelled.
+    /// Logs the obstacle once, if a claim or a renewal fails for a long time. Ends only if it is cancelled.
     [[nodiscard]] net::task<> warn_of_delay();
     /// Claims the lock until `result_` is set, or is_stopped().
     [[nodiscard]] net::task<> try_until_done();
@@ -72,6 +72,7 @@ private:
     net::event changed_;
     /// Its key is the present lease, or 0.
     std::multimap<lease_id, net::event*>::iterator entry_;
+    /// Without a lease, the time at which the claims began.
     net::monotonic_time renewed_at_;
     /// True once the group has said that the claim has ended.
     bool has_ended_ = false;
