@@ -30,4 +30,5 @@ target_link_libraries(phoenix_pubsub PUBLIC phoenix_presence)
 target_link_libraries(phoenix_keyspace PUBLIC phoenix_client)
 target_link_libraries(phoenix_agents PRIVATE phoenix_keyspace)
 # An unoptimized build has functions of Boost.PFR, which the linker would merge with those of the user's version.
+target_compile_definitions(phoenix_node PRIVATE pfr=phoenix_pfr)
 target_compile_definitions(phoenix_agents PRIVATE pfr=phoenix_pfr)

@@ -3,6 +3,7 @@ foreach source : fs.read('src/sources.txt').split()
   node_sources += 'src' / source
 endforeach
 phoenix_node = library('phoenix_node', node_sources,
+  cpp_args: '-Dpfr=phoenix_pfr', # see CMakeLists.txt
   dependencies: [own_private, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep, libcrypto],
   version: meson.project_version(), soversion: soversion,
   install: true)
