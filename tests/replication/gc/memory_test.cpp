@@ -300,7 +300,7 @@ BOOST_FIXTURE_TEST_CASE(the_writer_spares_objects_that_it_has_read_but_not_for_e
 BOOST_FIXTURE_TEST_CASE(a_burst_evicts_at_once_and_spares_the_objects_in_use, caching_nodes) {
     settle();
     put(1, "cache:read");
-    const names& held = at(1)->open<names>("cache:read").read();
+    const names* const held = &at(1)->open<names>("cache:read").read();
     for (std::size_t number = 0; evicted(1) == 0; ++number) {
         put(1, "cache:" + std::to_string(number));
     }
@@ -313,7 +313,7 @@ BOOST_FIXTURE_TEST_CASE(a_burst_evicts_at_once_and_spares_the_objects_in_use, ca
     for (std::size_t number = 0; number < 6 * entries_max; ++number) {
         put(1, "cache:more" + std::to_string(number));
     }
-    BOOST_TEST(held.size() == 1U);
+    BOOST_TEST(held->size() == 1U);
 }
 
 BOOST_FIXTURE_TEST_CASE(the_writes_of_a_callback_do_not_evict_the_object_that_it_is_shown, caching_nodes) {
