@@ -1,5 +1,5 @@
 # Writes one ctest test for each top-level suite of a test program that was just linked. This script takes the variables
-# EXECUTABLE, EMULATOR, NAME, OUTPUT and ENVIRONMENT. A suite counts as skipped if all of its cases were skipped.
+# EXECUTABLE, EMULATOR, NAME, OUTPUT, TIMEOUT and ENVIRONMENT. A suite counts as skipped if all of its cases were.
 cmake_minimum_required(VERSION 3.25)
 set(command ${EMULATOR} "${EXECUTABLE}")
 list(JOIN command "]==] [==[" quoted_command)
@@ -16,7 +16,8 @@ foreach(line IN LISTS lines)
     string(APPEND content
       "add_test([==[${NAME}/${suite}]==] [==[${quoted_command}]==] [==[--run_test=${suite}]==] "
       "--log_level=test_suite --report_level=short --color_output=no)\n"
-      "set_tests_properties([==[${NAME}/${suite}]==] PROPERTIES TIMEOUT 300 ENVIRONMENT [==[${ENVIRONMENT}]==]\n"
+      "set_tests_properties([==[${NAME}/${suite}]==] PROPERTIES TIMEOUT ${TIMEOUT}\n"
+      "  ENVIRONMENT [==[${ENVIRONMENT}]==]\n"
       "  SKIP_REGULAR_EXPRESSION \"passed with:\\n *[0-9]+ test cases? out of [0-9]+ skipped\")\n")
   endif()
 endforeach()

@@ -11,6 +11,12 @@ set(PHOENIX_TEST_ENVIRONMENT
   "UBSAN_OPTIONS=print_stacktrace=1"
   "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp:second_deadlock_stack=1:die_after_fork=0")
 
+# A test counts as hanging after this many seconds. Sanitizers make some tests fifteen times as slow.
+set(PHOENIX_TEST_TIMEOUT 300)
+if(PHOENIX_SANITIZE)
+  set(PHOENIX_TEST_TIMEOUT 900)
+endif()
+
 # Links the static libraries of a test program before its own object files. Both have copies of the same inline
 # functions and templates, and the linker keeps the first copy. In the usual order, the optimized libraries would call
 # the tests' unoptimized copies.
@@ -66,12 +72,12 @@ function(phoenix_boost_tests name)
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES "${found}")
   add_custom_command(TARGET ${target} POST_BUILD VERBATIM
     COMMAND "${CMAKE_COMMAND}" "-DEXECUTABLE=$<TARGET_FILE:${target}>" "-DNAME=${name}" "-DOUTPUT=${found}"
-            "-DEMULATOR=${CMAKE_CROSSCOMPILING_EMULATOR}"
+            "-DEMULATOR=${CMAKE_CROSSCOMPILING_EMULATOR}" "-DTIMEOUT=${PHOENIX_TEST_TIMEOUT}"
             "-DENVIRONMENT=${PHOENIX_TEST_ENVIRONMENT}" -P "${PROJECT_SOURCE_DIR}/cmake/discover_suites.cmake")
 endfunction()
 
 # Adds a test that runs a command: phoenix_command_test(NAME COMMAND ARGUMENTS...).
 function(phoenix_command_test name)
   add_test(NAME "${name}" COMMAND ${ARGN} WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}")
-  set_tests_properties("${name}" PROPERTIES TIMEOUT 300 ENVIRONMENT "${PHOENIX_TEST_ENVIRONMENT}")
+  set_tests_properties("${name}" PROPERTIES TIMEOUT ${PHOENIX_TEST_TIMEOUT} ENVIRONMENT "${PHOENIX_TEST_ENVIRONMENT}")
 endfunction()
