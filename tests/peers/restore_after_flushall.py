@@ -70,6 +70,9 @@ def a_damaged_file_changes_nothing(admin, peer, night):
         admin.expect(1, "DAMAGED", "verify", bad)
         admin.expect(2, "expected a complete backup", "restore", bad, at=peer)
     expect_equal(count_keys(peer), 0)
+    # Like a pipe, a device has no size. That must not count as damage.
+    for stream in "-", "/dev/null":
+        admin.expect(2, "expected a regular file", "verify", stream)
 
 
 def two_restores_at_once_double_no_number(admin, peers, night):

@@ -325,6 +325,9 @@ action define_verify(CLI::App& command) {
     const auto path = std::make_shared<std::string>();
     command.add_option("FILE", *path, "The backup, on this machine")->required();
     return [path] {
+        if (*path == "-" || std::filesystem::is_other(*path)) {
+            throw std::runtime_error("expected a regular file, found " + *path + ": save the backup first");
+        }
         try {
             print_backup_summary(phoenix::net::loop().run(phoenix::replication::verify_backup(*path)));
         } catch (const std::system_error& error) {
