@@ -79,7 +79,7 @@ endforeach
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
 # python3 check_coroutines.py FILE...
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
-install_data('net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
+install_data('LICENSE', 'net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
 pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
 pkgconfig.generate(phoenix_net_sim, name: 'phoenix_net_sim', description: 'Phoenix: simulated machines')

@@ -1,10 +1,11 @@
+# MODULE selects our own Find modules even with CMAKE_FIND_PACKAGE_PREFER_CONFIG, since only they define these targets.
 find_package(Threads REQUIRED)
-find_package(Asio REQUIRED)
-find_package(Libfmt REQUIRED)
+find_package(Asio MODULE REQUIRED)
+find_package(Libfmt MODULE REQUIRED)
 
 if(NOT PHOENIX_NET_ONLY)
-  find_package(Xxhash REQUIRED)
-  find_package(Flatbuffers REQUIRED)
+  find_package(Xxhash MODULE REQUIRED)
+  find_package(Flatbuffers MODULE REQUIRED)
   # For TLS, and for SHA-256 and HMAC, with which nodes authenticate each other.
   find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto SSL)
   # Phoenix's libraries need only Boost's headers.
@@ -17,14 +18,14 @@ foreach(method IN ITEMS Lz4 Snappy Zstd)
   string(TOUPPER "${method}" name)
   set(PHOENIX_HAS_${name} 0)
   if(PHOENIX_${name} AND NOT PHOENIX_NET_ONLY)
-    find_package(${method} REQUIRED)
+    find_package(${method} MODULE REQUIRED)
     set(PHOENIX_HAS_${name} 1)
   endif()
 endforeach()
 
 set(PHOENIX_HAS_URING 0)
 if(PHOENIX_URING)
-  find_package(Liburing REQUIRED)
+  find_package(Liburing MODULE REQUIRED)
   set(PHOENIX_HAS_URING 1)
 endif()
 

@@ -15,6 +15,11 @@ function(phoenix_install_debian_documents package component)
   install(CODE "execute_process(COMMAND gzip --best --no-name --keep --force \"${changelog}\" COMMAND_ERROR_IS_FATAL ANY)"
     COMPONENT ${component} EXCLUDE_FROM_ALL)
   install(FILES cmake/debian/copyright "${changelog}.gz" DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
+  # These libraries are compiled in, and their licences ask for a notice. examples/deploy/Dockerfile has the same list.
+  foreach(library IN ITEMS cli11 flatbuffers tomlplusplus xxhash)
+    install(FILES /usr/share/doc/lib${library}-dev/copyright RENAME copyright.${library}
+      DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
+  endforeach()
 endfunction()
 phoenix_install_debian_documents(phoenix-peer programs)
 phoenix_install_debian_documents(libphoenix-dev development)

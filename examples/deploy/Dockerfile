@@ -10,6 +10,10 @@ RUN cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
     && cmake --build --preset release --target example_phoenix_peer example_phoenix_admin example_phoenix_top \
     && cd build/release/examples \
     && install -D -s -t /programs peer/phoenix-peer tools/admin/phoenix-admin tools/top/phoenix-top
+RUN install -D -m 644 -t /licences cmake/debian/copyright \
+    && for library in cli11 flatbuffers tomlplusplus xxhash; do \
+        cp /usr/share/doc/lib$library-dev/copyright /licences/copyright.$library || exit; \
+    done
 
 FROM debian:12-slim
 RUN apt-get update \
@@ -19,6 +23,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 /var/lib/phoenix
 COPY --from=build /programs/ /usr/bin/
+COPY --from=build /licences/ /usr/share/doc/phoenix-peer/
 USER 10001:10001
 WORKDIR /var/lib/phoenix
 EXPOSE 6379 7901 9121

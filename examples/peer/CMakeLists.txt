@@ -1,6 +1,6 @@
 # All sources except phoenix_peer.cpp form a library, which the tests link, too.
 find_package(CLI11 REQUIRED)
-find_package(Tomlplusplus REQUIRED)
+find_package(Tomlplusplus MODULE REQUIRED)
 phoenix_sources(sources)
 list(REMOVE_ITEM sources phoenix_peer.cpp)
 if(PHOENIX_LUA)
@@ -15,7 +15,7 @@ target_include_directories(example_peer PUBLIC "${PROJECT_SOURCE_DIR}/examples")
 target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls phoenix::tracing
   PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
 if(PHOENIX_LUA)
-  find_package(LuaCxx REQUIRED)
+  find_package(LuaCxx MODULE REQUIRED)
   target_link_libraries(example_peer PRIVATE lua::cxx)
 endif()
 target_precompile_headers(example_peer PRIVATE "${PROJECT_SOURCE_DIR}/examples/pch/precompiled.hpp")

@@ -39,6 +39,7 @@ buildah commit $base debian:12-slim
 buildah config --entrypoint '["sleep", "infinity"]' --user 65535 $base
 buildah commit $base docker-archive:pause.tar:localhost/pause:1
 install -D -t built/programs phoenix-{peer,admin,top}
+install -D /dev/null built/licences/copyright
 mkdir context
 buildah build --pull-never --network host --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --build-context build=built \
     --file Dockerfile --tag peer context

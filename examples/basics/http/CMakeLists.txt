@@ -1,4 +1,4 @@
-find_package(CppHttplib)
+find_package(CppHttplib MODULE)
 if(CppHttplib_FOUND)
   add_executable(example_gateway gateway.cpp)
   set_target_properties(example_gateway PROPERTIES OUTPUT_NAME gateway)

@@ -39,6 +39,9 @@ def main():
         if f"--{flag}\\fR" not in page.replace("\\-", "-").replace("\\:", ""):
             sys.exit(f"expected an entry for --{flag} in the manual page of phoenix-{program}")
 
+    if not (prefix / "share/phoenix/LICENSE").exists():
+        sys.exit("expected the licence to be installed")
+
     include = prefix / "include"
     headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.hpp") if "detail" not in path.parts)
     if "phoenix/config.hpp" not in headers or not any(header.startswith("phoenix/net/") for header in headers):
@@ -58,9 +61,10 @@ int main(int count, char** arguments) {
 phoenix::net::task<bool> is_ready();
 phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
 """)
+    # Conan prefers configuration files to modules. Snappy's own file names its target differently.
     run(options.cmake, "-S", Path(__file__).parent, "-B", work / "build", "-G", "Ninja",
         f"-DCMAKE_PREFIX_PATH={prefix}", f"-DCMAKE_CXX_COMPILER={options.compiler}", f"-DUSER_FOLDER={work}",
-        "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
+        "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror", "-DCMAKE_FIND_PACKAGE_PREFER_CONFIG=ON")
     run(options.cmake, "--build", work / "build")
     run(work / "build" / "user", "--help")
 
@@ -72,6 +76,7 @@ phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
     try_recorded_programs(options, include, headers, work / "build")
     try_pkg_config(options, prefix, work / "hits")
     try_net_only(options, work / "net")
+    try_shared(options, work / "shared")
 
 
 def try_recorded_programs(options, include, headers, build):
@@ -118,6 +123,18 @@ def try_net_only(options, build):
     libraries = sorted(set(re.findall(r"add_library\((phoenix::\w+) (?:STATIC|SHARED)", exported)))
     if libraries != ["phoenix::net", "phoenix::net_sim", "phoenix::sim_runner"]:
         sys.exit(f"expected PHOENIX_NET_ONLY to install phoenix::net and its simulator, found {libraries}")
+
+
+def try_shared(options, build):
+    """Checks where installed programs and shared libraries would look for libraries. Only configures the build."""
+    run(options.cmake, "-S", Path(__file__).parents[3], "-B", build, "-G", "Ninja", "-DBUILD_SHARED_LIBS=ON",
+        "-DPHOENIX_TESTS=OFF", "-DPHOENIX_BENCHMARKS=OFF", "-DPHOENIX_LUA=OFF", "-DCMAKE_FIND_PACKAGE_PREFER_CONFIG=ON",
+        "-DCMAKE_INSTALL_PREFIX=/opt/phoenix", "-DCMAKE_INSTALL_LIBDIR=/opt/phoenix/lib64",
+        f"-DCMAKE_CXX_COMPILER={options.compiler}")
+    script = (build / "cmake_install.cmake").read_text().replace("\\", "")
+    paths = sorted(set(re.findall(r'NEW_RPATH "(.*)"', script)))
+    if paths != ["$ORIGIN", "$ORIGIN/../lib64"]:
+        sys.exit(f"expected the search paths $ORIGIN and $ORIGIN/../lib64, found {paths}")
 
 
 if __name__ == "__main__":
