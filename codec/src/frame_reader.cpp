@@ -177,6 +177,12 @@ void frame_reader::release_frame() {
     delivered_ = false;
     held_ = 0;
     if (capacity_ > kept_bytes_max) {
+        shrink();
+    }
+}
+
+void frame_reader::shrink() noexcept {
+    if (held_ == 0 && capacity_ > initial_bytes) {
         words_.reset();
         capacity_ = 0;
     }

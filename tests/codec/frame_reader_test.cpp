@@ -328,6 +328,22 @@ BOOST_AUTO_TEST_CASE(the_buffer_of_a_usual_bulk_frame_is_kept) {
     BOOST_TEST(reader.capacity() == usual.bytes().size());
 }
 
+BOOST_AUTO_TEST_CASE(shrinking_frees_only_a_buffer_that_is_not_in_use) {
+    const frame sent = frame::of(frame_kind::batch, lane::bulk, std::vector<std::byte>(3000, std::byte{7}));
+    frame_reader reader(limits{});
+    std::span<const std::byte> data = sent.bytes().first(1000);
+    BOOST_TEST(!reader.next(data));
+    reader.shrink();
+    data = sent.bytes().subspan(1000);
+    const received_frame received = reader.next(data).value();
+    reader.shrink();
+    BOOST_TEST(reader.capacity() == sent.bytes().size());
+    BOOST_TEST(std::ranges::equal(received.payload(), sent.payload()));
+    BOOST_TEST(!reader.next(data));
+    reader.shrink();
+    BOOST_TEST(reader.capacity() == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(limits_can_change_between_frames) {
     const frame large = frame::of(frame_kind::batch, lane::bulk, std::vector<std::byte>(3000));
     frame_reader reader(limits{.frame_bytes_max = 2000});

@@ -44,6 +44,9 @@ public:
     /// True if the peer has closed its side of the connection, and all frames were read.
     [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
 
+    /// See codec::frame_reader::shrink().
+    void shrink() noexcept { reader_.shrink(); }
+
     /// Copies a frame into the send buffer. Returns false, without any effect, if write() must be awaited.
     [[nodiscard]] bool try_write(const codec::frame& frame) { return transport_->try_write(frame.bytes()); }
 

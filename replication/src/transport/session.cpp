@@ -517,6 +517,9 @@ net::task<> session::watch(session_receiver& receiver) {
                 send_ping(false);
             }
             receiver.ping_sent(*this);
+            // Otherwise, one state transfer would leave its buffers on the link for good.
+            frames_.shrink();
+            fragments_.shrink();
         }
     }
 }

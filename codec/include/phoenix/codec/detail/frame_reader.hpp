@@ -58,6 +58,9 @@ public:
 
     [[nodiscard]] std::size_t capacity() const noexcept { return capacity_; }
 
+    /// Frees a buffer that has grown, unless it holds an incomplete frame, or the last result of next().
+    void shrink() noexcept;
+
 private:
     [[nodiscard]] frame_header checked_header(const std::byte* from);
     void check_packed(const frame_header& header);
