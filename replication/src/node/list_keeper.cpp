@@ -31,6 +31,10 @@ namespace {
 /// never seen, and no number may be used for two lists.
 constexpr std::uint64_t numbers_skipped = 1'000'000;
 
+/// Each entry is a whole list, so a snapshot costs no more than an entry. With the usual thresholds, the outdated lists
+/// of years would stay in memory.
+constexpr std::size_t list_log_bytes = 64UL * 1024;
+
 [[nodiscard]] bool is_sole_voter(const raft::group_status& in) noexcept {
     return in.members.voters.size() == 1 && !in.members.is_joint() && in.members.is_voter(in.self);
 }
@@ -53,6 +57,7 @@ list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exc
     : loop_(owner), exchange_(exchange), service_(service), options_(service.options()),
       group_(service.open(group_name, *this)) {
     group_.follow_members(0); // serve() does that, in step with the changes of the list
+    service.limit_log(group_name, list_log_bytes);
 }
 
 // --- The state.

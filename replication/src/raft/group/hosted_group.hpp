@@ -23,6 +23,7 @@
 #include "raft/group/service_context.hpp"
 #include "raft/group/state_comparison.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -107,6 +108,14 @@ public:
     /// The size of the entries in memory.
     [[nodiscard]] std::size_t log_bytes() const noexcept {
         return core_ ? core_->log().cost({core_->log().base().next(), core_->log().last()}) : 0;
+    }
+
+    /// See raft_service::limit_log().
+    std::size_t log_share_max = SIZE_MAX;
+
+    /// The size of the entries at which the group takes a snapshot to save memory.
+    [[nodiscard]] std::size_t log_share() const noexcept {
+        return std::min(context_.log_share, log_share_max);
     }
 
     /// Asks for a call of tick(), if the group is running.

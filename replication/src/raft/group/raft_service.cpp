@@ -143,6 +143,10 @@ hosted_group& raft_service::group_named(const std::string& name) const {
     return *found->second;
 }
 
+void raft_service::limit_log(const std::string& name, std::size_t bytes) {
+    group_named(name).log_share_max = bytes;
+}
+
 void raft_service::set_scheduler(std::function<void(std::function<void()>)> defer) {
     context_->defer = std::move(defer);
 }

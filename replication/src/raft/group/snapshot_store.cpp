@@ -97,7 +97,7 @@ void snapshot_store::save_if_due() {
     if (group_.has_outdated_entries()) {
         save(false); // the next release cannot replay these entries
     }
-    const std::size_t share = group_.context().log_share;
+    const std::size_t share = group_.log_share();
     if (share < saved_at_share_ / 2 && group_.log_bytes() / 3 > share && group_.applied() > latest) {
         return save(false); // the log has grown under a higher limit
     }
@@ -127,7 +127,7 @@ void snapshot_store::save(bool is_common) {
         return;
     }
     saved_at_bytes_ = group_.applied_bytes();
-    saved_at_share_ = group_.context().log_share;
+    saved_at_share_ = group_.log_share();
     if (log_ == nullptr && !is_common) {
         group_.core().compact(group_.context().loop.now(), group_.point(), !group_.has_outdated_entries(),
                               saved_at_share_);

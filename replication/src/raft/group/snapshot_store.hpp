@@ -63,7 +63,7 @@ private:
     /// The value of hosted_group::applied_bytes() at the last snapshot, and the size of that snapshot.
     std::uint64_t saved_at_bytes_;
     std::uint64_t snapshot_bytes_ = 0;
-    /// The value of service_context::log_share at the last snapshot.
+    /// The value of hosted_group::log_share() at the last snapshot.
     std::size_t saved_at_share_ = SIZE_MAX;
     /// The snapshot index and the term at the time when this member last asked all members to save their state.
     std::optional<std::pair<log_index, term>> asked_at_;
