@@ -46,6 +46,7 @@ struct sender_lab : part_lab {
     void report(std::uint64_t number) {
         crdt::version_vector has;
         has.advance(objects.self(), number);
+        peer.has.merge(has);
         sender.apply_peer_vector(now, has);
     }
 
@@ -96,9 +97,8 @@ BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_only_to_a_peer_that_has_subscribed) {
     BOOST_TEST(node.serve() == 0U);
     BOOST_TEST((node.next == net::no_deadline));
     // The peer gets the first batch directly from node 3.
-    crdt::version_vector has;
-    has.advance({3, 1}, 1);
-    node.sender.apply_peer_vector(node.now, has);
+    node.peer.has.advance({3, 1}, 1);
+    node.sender.apply_peer_vector(node.now, node.peer.has);
     node.subscribe(3);
     BOOST_TEST(node.serve() == 1U);
 }

@@ -123,6 +123,22 @@ BOOST_AUTO_TEST_CASE(an_entry_of_the_vector_is_reported_again_only_after_it_has_
     BOOST_TEST((unreported == std::vector<codec::vector_entry>{{{2, 1}, 5}}));
 }
 
+BOOST_AUTO_TEST_CASE(reports_of_single_entries_can_complete_the_vector) {
+    tracked_vector joined = vector_of(3);
+    vector_ack report;
+    (void)report.take_unreported(joined);
+    const std::vector<crdt::replica_id> changed{{1, 1}, {2, 1}};
+    for (const crdt::replica_id& each : changed) {
+        joined.advance(each, 5);
+    }
+    for (const crdt::replica_id& each : changed) {
+        BOOST_TEST(!report.is_complete(joined));
+        BOOST_TEST(report.take_unreported(joined, {&each, 1}).size() == 1U);
+    }
+    BOOST_TEST(report.is_complete(joined));
+    BOOST_TEST(report.take_unreported(joined).empty());
+}
+
 BOOST_AUTO_TEST_CASE(the_whole_vector_is_repeated_page_by_page) {
     tracked_vector joined = vector_of(page_entries + 10);
     vector_ack report;

@@ -36,15 +36,20 @@ std::uint64_t batch_sender::window_limit() const noexcept {
     return std::min(window_bytes_max_, std::max(send_window_bytes_min, rate_.recent_bytes()));
 }
 
+std::uint64_t batch_sender::last_supplied(const crdt::replica_id& origin) const noexcept {
+    return std::max(sent_.at(origin), to_.has.at(origin));
+}
+
 bool batch_sender::is_skipping() const noexcept {
-    return std::ranges::any_of(
-        unsent_, [this](const crdt::replica_id& origin) { return sent_.at(origin) < skipped_.at(origin); });
+    return std::ranges::any_of(unsent_, [this](const crdt::replica_id& origin) {
+        return last_supplied(origin) < skipped_.at(origin);
+    });
 }
 
 batch_log::tail batch_sender::backlog() const {
     batch_log::tail all{.oldest = net::no_deadline};
     for (const crdt::replica_id& origin : unsent_) {
-        if (const auto waiting = context_.joined.log.after(origin, sent_.at(origin))) {
+        if (const auto waiting = context_.joined.log.after(origin, last_supplied(origin))) {
             all = {all.bytes + waiting->bytes, std::min(all.oldest, waiting->oldest),
                    all.changes + waiting->changes};
         }
@@ -91,7 +96,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         request_ack_if_due(has_room);
     }
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
-        return context_.joined.vector.at(origin) <= sent_.at(origin);
+        return context_.joined.vector.at(origin) <= last_supplied(origin);
     });
     is_checked_ = due == net::no_deadline && !to_.lacks_watermark;
     check();
@@ -100,7 +105,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
 
 bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin) {
     const std::uint64_t last = context_.joined.vector.at(origin);
-    std::uint64_t next = sent_.at(origin) + 1;
+    std::uint64_t next = last_supplied(origin) + 1;
     while (next <= last) {
         const logged_batch* batch = context_.joined.log.find(origin, next);
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
@@ -245,14 +250,14 @@ bool batch_sender::is_accepted(const large_delta& delta) const {
 }
 
 void batch_sender::apply_peer_vector(net::monotonic_time now, const batch_vector& reported) {
-    for (const auto& [origin, number] : reported) {
-        sent_.advance(origin, number);
-    }
     if (const std::size_t before = window_.bytes(); window_.confirm(reported)) {
         rate_.advance(now, to_.round_trip);
         rate_.add(before - window_.bytes());
         progress_ = now;
         unrequested_bytes_ = std::min(unrequested_bytes_, window_.bytes());
+    }
+    if (window_.empty()) {
+        sent_ = {};
     }
     recheck();
     check();

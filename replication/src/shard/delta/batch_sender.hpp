@@ -41,7 +41,7 @@ public:
     /// Sends batches that the peer lacks, as far as the send window allows. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
-    /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
+    /// Removes batches that the peer has joined from the send window. peer_link::has must contain them already.
     void apply_peer_vector(net::monotonic_time now, const batch_vector& reported);
 
     /// Begins or ends subscriptions of the peer. Ignores origins of which this node has no batch.
@@ -110,6 +110,8 @@ public:
     void set_progress(net::monotonic_time now) noexcept { progress_ = now; }
 
 private:
+    /// Returns the number up to which the peer has all batches of `origin`, or has been sent them.
+    [[nodiscard]] std::uint64_t last_supplied(const crdt::replica_id& origin) const noexcept;
     /// Sends batches of one origin. Returns false if the window is full, or if a large batch was begun.
     [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
@@ -128,7 +130,7 @@ private:
     peer_link& to_;
     std::uint64_t window_bytes_max_;
     readable_types readable_;
-    /// For each origin, the number up to which the peer has all batches, or has been sent them.
+    /// The batches that were sent since the window was last empty.
     batch_vector sent_;
     /// The origins of batches that still have to be sent, sorted.
     std::vector<crdt::replica_id> unsent_;

@@ -122,6 +122,7 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
         PHOENIX_ASSERT(disk_ == nullptr || skips_disk_ || disk_->has_saved(unsaved_),
                        "an answer survives a crash, unless the disk is skipped", draft_->version);
         barriers_.publish(*std::exchange(draft_, std::nullopt));
+        unsaved_ = {};
     }
 }
 

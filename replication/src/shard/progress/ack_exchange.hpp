@@ -156,9 +156,7 @@ public:
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
     /// True if the whole vector of this node was sent to the peer.
-    [[nodiscard]] bool has_acked_all(const peer_link& to) const noexcept {
-        return to.own.is_complete(joined_);
-    }
+    [[nodiscard]] bool has_acked_all(const peer_link& to) const { return to.own.is_complete(joined_); }
 
     // --- Idle shards.
 

@@ -50,7 +50,7 @@ struct peer_link {
     bool has_acked = false;
     /// The batches that the peer has joined: those that it has reported or sent.
     batch_vector has;
-    /// The entries of `has` that the peer's last ack contained.
+    /// The entries of `has` in the ack that is being handled.
     batch_vector reported;
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer is open, or was open before it began to stop.

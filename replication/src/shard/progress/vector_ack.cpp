@@ -9,9 +9,12 @@ namespace phoenix::replication {
 std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vector& joined) {
     std::vector<codec::vector_entry> unreported;
     joined.visit_changes(sent_revision_, [&](const crdt::replica_id& origin, std::uint64_t number) {
-        take(origin, number, unreported);
+        if (is_unreported(origin, number)) {
+            unreported.push_back({to_wire(origin), number});
+        }
     });
     sent_revision_ = joined.revision();
+    sent_since_ = {};
     return unreported;
 }
 
@@ -19,17 +22,12 @@ std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vecto
                                                              std::span<const crdt::replica_id> origins) {
     std::vector<codec::vector_entry> unreported;
     for (const crdt::replica_id& origin : origins) {
-        take(origin, joined.at(origin), unreported);
+        if (const std::uint64_t number = joined.at(origin); is_unreported(origin, number)) {
+            unreported.push_back({to_wire(origin), number});
+            sent_since_.advance(origin, number);
+        }
     }
     return unreported;
-}
-
-void vector_ack::take(const crdt::replica_id& origin, std::uint64_t number,
-                      std::vector<codec::vector_entry>& unreported) {
-    if (is_unreported(origin, number)) {
-        unreported.push_back({to_wire(origin), number});
-        sent_.advance(origin, number);
-    }
 }
 
 void vector_ack::add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported) {

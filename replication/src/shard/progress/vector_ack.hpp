@@ -1,5 +1,6 @@
 // Tracks which part of this node's version vector was sent to one peer.
-// Each change is sent once. In addition, the whole vector is repeated page by page. Not thread-safe.
+// Each change is sent once, or the whole vector if very much has changed. In addition, the whole vector is repeated page
+// by page. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/identity.hpp>
@@ -21,7 +22,7 @@ public:
     /// Returns the entries that were not sent yet, sorted, and records them as sent.
     [[nodiscard]] std::vector<codec::vector_entry> take_unreported(const tracked_vector& joined);
 
-    /// Like the overload above, for the sorted `origins` only.
+    /// Like the overload above, for the sorted `origins` only. May repeat an entry that the other overload has taken.
     [[nodiscard]] std::vector<codec::vector_entry> take_unreported(const tracked_vector& joined,
                                                                    std::span<const crdt::replica_id> origins);
 
@@ -29,8 +30,8 @@ public:
     void add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported);
 
     /// True if everything was sent.
-    [[nodiscard]] bool is_complete(const tracked_vector& joined) const noexcept {
-        return sent_revision_ == joined.revision() || joined.entries().leq(sent_);
+    [[nodiscard]] bool is_complete(const tracked_vector& joined) const {
+        return !has_unreported(joined, [](const crdt::replica_id&) { return true; });
     }
 
     /// True if an entry was not sent yet, and `counts(origin)` returns true for it.
@@ -45,14 +46,13 @@ public:
 
 private:
     [[nodiscard]] bool is_unreported(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
-        return number > sent_.at(origin) && number != batch_vector::retired;
+        return number > sent_since_.at(origin) && number != batch_vector::retired;
     }
 
-    void take(const crdt::replica_id& origin, std::uint64_t number,
-              std::vector<codec::vector_entry>& unreported);
-
-    batch_vector sent_;
+    /// The peer was sent this revision of the vector, and then some single entries. A copy of all that was sent would
+    /// grow with each restart of any node, on each link of each shard.
     std::uint64_t sent_revision_ = 0;
+    batch_vector sent_since_;
     /// The last origin of the previous page.
     crdt::replica_id page_end_;
 };

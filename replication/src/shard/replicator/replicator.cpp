@@ -181,6 +181,7 @@ void replicator::receive_ack(net::monotonic_time now, link_state& link, codec::a
             }
         }
     }
+    link.peer.reported = {};
 }
 
 template <class Visit>
