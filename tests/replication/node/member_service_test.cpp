@@ -51,6 +51,22 @@ BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
     BOOST_TEST(list_of(here[1]).status().voters == (ids{1, 2, 4}));
 }
 
+BOOST_AUTO_TEST_CASE(outdated_lists_do_not_pile_up_in_memory) {
+    lab here;
+    here.bootstrap({disk, disk});
+    for (int round = 0; round < 40; ++round) {
+        const test_node& guest = here.add_host(memory, &here[1]);
+        BOOST_REQUIRE(here.await(guest, list_of(guest).until_joined()).is_ok());
+        BOOST_REQUIRE(here.await(guest, list_of(guest).leave()).is_ok());
+    }
+    here.restart(here[2]);
+    here.world.run_for(3s);
+    for (std::size_t number = 1; number <= 3; ++number) {
+        BOOST_TEST(listed_by(here[number]) == (ids{1, 2, 3}));
+        BOOST_TEST(here[number]->status().memory.auxiliary.raft_logs < 144U * 1024);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_nothing) {
     lab here;
     here.bootstrap({disk, disk, memory});
