@@ -127,10 +127,11 @@ def try_net_only(options, build):
 
 def try_shared(options, build):
     """Checks where installed programs and shared libraries would look for libraries. Only configures the build."""
+    unused = re.findall(r"^PHOENIX_\w+:BOOL=OFF$", (Path(options.build) / "CMakeCache.txt").read_text(), re.MULTILINE)
     run(options.cmake, "-S", Path(__file__).parents[3], "-B", build, "-G", "Ninja", "-DBUILD_SHARED_LIBS=ON",
-        "-DPHOENIX_TESTS=OFF", "-DPHOENIX_BENCHMARKS=OFF", "-DPHOENIX_LUA=OFF", "-DCMAKE_FIND_PACKAGE_PREFER_CONFIG=ON",
+        "-DPHOENIX_TESTS=OFF", "-DPHOENIX_BENCHMARKS=OFF", "-DCMAKE_FIND_PACKAGE_PREFER_CONFIG=ON",
         "-DCMAKE_INSTALL_PREFIX=/opt/phoenix", "-DCMAKE_INSTALL_LIBDIR=/opt/phoenix/lib64",
-        f"-DCMAKE_CXX_COMPILER={options.compiler}")
+        f"-DCMAKE_CXX_COMPILER={options.compiler}", *(f"-D{each}" for each in unused))
     script = (build / "cmake_install.cmake").read_text().replace("\\", "")
     paths = sorted(set(re.findall(r'NEW_RPATH "(.*)"', script)))
     if paths != ["$ORIGIN", "$ORIGIN/../lib64"]:
