@@ -21,6 +21,9 @@ namespace phoenix::replication {
 template <class Key>
 class change_log {
 public:
+    /// The log reaches back this many different keys.
+    static constexpr std::size_t kept = 128;
+
     [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
 
     void note(const Key& changed) {
@@ -77,8 +80,6 @@ public:
     }
 
 private:
-    static constexpr std::size_t kept = 128;
-
     struct change {
         Key key;
         /// The value of count() after the last change of this key.

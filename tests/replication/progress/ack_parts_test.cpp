@@ -139,6 +139,18 @@ BOOST_AUTO_TEST_CASE(reports_of_single_entries_can_complete_the_vector) {
     BOOST_TEST(report.take_unreported(joined).empty());
 }
 
+BOOST_AUTO_TEST_CASE(hundreds_of_steady_writers_do_not_cause_reports_of_unchanged_entries) {
+    tracked_vector joined = vector_of(1000);
+    vector_ack report;
+    (void)report.take_unreported(joined);
+    for (std::uint64_t number = 5; number < 8; ++number) {
+        for (std::uint64_t writer = 1; writer <= 200; ++writer) {
+            joined.advance({node_id(writer), 1}, number);
+        }
+        BOOST_TEST(report.take_unreported(joined).size() == 200U);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(the_whole_vector_is_repeated_page_by_page) {
     tracked_vector joined = vector_of(page_entries + 10);
     vector_ack report;

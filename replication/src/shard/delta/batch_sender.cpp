@@ -259,6 +259,11 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const batch_vector
     if (window_.empty()) {
         sent_ = {};
     }
+    for (const batch_vector::entry& each : reported) {
+        if (batch_vector::is_summary(each.counter)) [[unlikely]] {
+            sent_.shorten(each);
+        }
+    }
     recheck();
     check();
 }

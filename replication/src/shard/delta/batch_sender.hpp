@@ -2,7 +2,7 @@
 //
 //   batch_sender sender(context, peer, window_bytes);
 //   const net::monotonic_time due = sender.serve(now);  // at the end of each turn
-//   sender.apply_peer_vector(now, reported);            // the peer has reported these batches
+//   sender.apply_peer_vector(now, reported);            // after these batches were added to peer.has
 //
 // The peer gets the batches of this process unless it has cancelled them, and those of other origins only if it has
 // subscribed to them (source_selector.hpp). Each batch is sent at most once on a link, and never to its origin or to

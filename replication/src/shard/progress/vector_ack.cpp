@@ -14,7 +14,9 @@ std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vecto
         }
     });
     sent_revision_ = joined.revision();
-    sent_since_ = {};
+    // With many writers, the next changes may overflow the log of `joined`. Only a copy can then tell what is new.
+    const bool needs_copy = unreported.size() > change_log<crdt::replica_id>::kept / 2;
+    sent_ = needs_copy ? joined.entries() : batch_vector();
     return unreported;
 }
 
@@ -24,7 +26,7 @@ std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vecto
     for (const crdt::replica_id& origin : origins) {
         if (const std::uint64_t number = joined.at(origin); is_unreported(origin, number)) {
             unreported.push_back({to_wire(origin), number});
-            sent_since_.advance(origin, number);
+            sent_.advance(origin, number);
         }
     }
     return unreported;

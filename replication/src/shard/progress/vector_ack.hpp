@@ -1,6 +1,6 @@
 // Tracks which part of this node's version vector was sent to one peer.
-// Each change is sent once, or the whole vector if very much has changed. In addition, the whole vector is repeated page
-// by page. Not thread-safe.
+// Each change is sent once, or the whole vector after a sudden rush of changes. In addition, the whole vector is repeated
+// page by page. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/identity.hpp>
@@ -46,13 +46,13 @@ public:
 
 private:
     [[nodiscard]] bool is_unreported(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
-        return number > sent_since_.at(origin) && number != batch_vector::retired;
+        return number > sent_.at(origin) && number != batch_vector::retired;
     }
 
-    /// The peer was sent this revision of the vector, and then some single entries. A copy of all that was sent would
-    /// grow with each restart of any node, on each link of each shard.
+    /// The peer was sent this revision of the vector, and the entries in `sent_`. These are usually few: a whole copy
+    /// would grow with each restart of any node, on each link of each shard.
     std::uint64_t sent_revision_ = 0;
-    batch_vector sent_since_;
+    batch_vector sent_;
     /// The last origin of the previous page.
     crdt::replica_id page_end_;
 };
