@@ -101,7 +101,9 @@ task<> ask_a_second_address(endpoint wildcard) {
     const auto ask_for_more = [](int descriptor) {
         const int on = 1;
         ::setsockopt(descriptor, SOL_SOCKET, SO_TIMESTAMP, &on, sizeof on);
+#ifdef SO_RCVMARK // since Linux 5.19
         ::setsockopt(descriptor, SOL_SOCKET, SO_RCVMARK, &on, sizeof on);
+#endif
     };
     udp_socket server(here, wildcard, {.prepare = ask_for_more});
     udp_socket client(here, endpoint::loopback_v4(0));
