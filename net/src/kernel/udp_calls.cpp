@@ -83,7 +83,8 @@ void write_control(msghdr& header, int level, int type, const Info& info) noexce
     control.cmsg_len = CMSG_LEN(sizeof info);
     control.cmsg_level = level;
     control.cmsg_type = type;
-    std::memcpy(CMSG_DATA(&control), &info, sizeof info);
+    // With CMSG_DATA(&control), clang 23 assumes that the destination has no room.
+    std::memcpy(static_cast<std::byte*>(header.msg_control) + CMSG_LEN(0), &info, sizeof info);
 }
 
 /// Returns datagram::local for a received message.
