@@ -28,7 +28,7 @@ install(CODE "
   endforeach()" ALL_COMPONENTS)
 if(BUILD_SHARED_LIBS)
   # A program's RUNPATH holds only for the libraries that it names itself, so each library needs its own.
-  file(RELATIVE_PATH library_path "${CMAKE_INSTALL_FULL_BINDIR}" "${CMAKE_INSTALL_FULL_LIBDIR}")
+  file(RELATIVE_PATH library_path "/${CMAKE_INSTALL_FULL_BINDIR}" "/${CMAKE_INSTALL_FULL_LIBDIR}")
   set_property(TARGET ${programs} APPEND PROPERTY INSTALL_RPATH "$ORIGIN/${library_path}")
   set_property(TARGET ${libraries} APPEND PROPERTY INSTALL_RPATH "$ORIGIN")
 endif()

@@ -63,7 +63,7 @@ public:
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Makes an open group take a snapshot after `bytes` of entries at the latest, and keep about as much in its log.
+    /// Makes an open group take a snapshot after about `bytes` of entries, and keep about as much in its log.
     void limit_log(const std::string& name, std::size_t bytes);
 
     /// Describes the snapshots of a group that is about to be opened. Throws errc::invalid_options for invalid versions.

@@ -1,6 +1,6 @@
 // Tracks which part of this node's version vector was sent to one peer.
-// Each change is sent once, or the whole vector after a sudden rush of changes. In addition, the whole vector is repeated
-// page by page. Not thread-safe.
+// Each change is sent once, or the whole vector after a sudden rush of changes. In addition, the whole vector is
+// repeated page by page. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/identity.hpp>
