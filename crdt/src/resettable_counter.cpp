@@ -80,6 +80,12 @@ constexpr std::uint64_t folded_share_bit = std::uint64_t{1} << 63;
            (share.replica.incarnation & ~folded_share_bit) < (folder.incarnation & ~folded_share_bit);
 }
 
+/// A replica starts a new share only after its last one was reset completely. So a floor also stands for the floors
+/// of all older shares of its replica, and a reset needs only one floor per replica.
+[[nodiscard]] bool applies_to(const counter_share& floor, const counter_share& share) noexcept {
+    return floor.replica == share.replica && floor.birth >= share.birth;
+}
+
 } // namespace
 
 template <class Visitor>
@@ -100,11 +106,13 @@ counter_share resettable_counter_store::unreset(const counter_share& share) cons
     counter_share rest = share;
     for (const auto& [under, floors] : floors_) {
         const auto found = std::ranges::lower_bound(floors.all, detail::key_of(share), {}, detail::key_of);
-        if (found != floors.all.end() && detail::key_of(*found) == detail::key_of(share)) {
-            // Concurrent resets may have recorded different floors for this share. The highest ones count.
-            rest.plus = std::min(rest.plus, share.plus - std::min(found->plus, share.plus));
-            rest.minus = std::min(rest.minus, share.minus - std::min(found->minus, share.minus));
+        if (found == floors.all.end() || !applies_to(*found, share)) {
+            continue;
         }
+        const counter_share& floor = found->birth == share.birth ? *found : share;
+        // Concurrent resets may have recorded different floors for this share. The highest ones count.
+        rest.plus = std::min(rest.plus, share.plus - std::min(floor.plus, share.plus));
+        rest.minus = std::min(rest.minus, share.minus - std::min(floor.minus, share.minus));
     }
     return rest;
 }
@@ -201,8 +209,7 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
     }
     drop(shares_, reset);
     const auto has_share = [&](const counter_share& floor) {
-        return std::ranges::any_of(
-            shares_, [&](const auto& each) { return detail::key_of(each.value) == detail::key_of(floor); });
+        return std::ranges::any_of(shares_, [&](const auto& each) { return applies_to(floor, each.value); });
     };
     std::vector<compact_dot> unused;
     for (const auto& [under, floors] : floors_) {
@@ -216,25 +223,20 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
 counter_floors resettable_counter_store::floors_of_reset() const {
     std::vector<counter_share> floors;
     for_each_share([&](const share_entry& each) { floors.push_back(each.value); });
-    const std::size_t shares = floors.size();
+    // The reset replaces the earlier ones, which may have seen deltas that have not arrived here.
     for (const auto& [under, earlier] : floors_) {
-        for (const counter_share& each : earlier.all) {
-            const auto is_over = [&](const counter_share& seen) {
-                return seen.replica == each.replica && seen.birth >= each.birth;
-            };
-            if (std::none_of(floors.begin(), floors.begin() + static_cast<std::ptrdiff_t>(shares), is_over)) {
-                floors.push_back(each);
-            }
-        }
+        floors.insert(floors.end(), earlier.all.begin(), earlier.all.end());
     }
     std::ranges::sort(floors, {}, detail::key_of);
     counter_floors merged;
     for (const counter_share& each : floors) {
-        if (!merged.all.empty() && detail::key_of(merged.all.back()) == detail::key_of(each)) {
-            merged.all.back().plus = std::max(merged.all.back().plus, each.plus);
-            merged.all.back().minus = std::max(merged.all.back().minus, each.minus);
-        } else {
+        if (merged.all.empty() || merged.all.back().replica != each.replica) {
             merged.all.push_back(each);
+        } else if (counter_share& floor = merged.all.back(); floor.birth < each.birth) {
+            floor = each;
+        } else {
+            floor.plus = std::max(floor.plus, each.plus);
+            floor.minus = std::max(floor.minus, each.minus);
         }
     }
     return merged;

@@ -170,6 +170,56 @@ BOOST_AUTO_TEST_CASE(a_late_increment_is_ignored_if_a_reset_has_already_covered_
     BOOST_TEST(third.value() == 0);
 }
 
+BOOST_AUTO_TEST_CASE(a_reset_keeps_a_floor_that_is_above_the_totals_that_it_has_seen) {
+    resettable_counter mine;
+    resettable_counter theirs;
+    theirs.join(mine.increment(alice, 5));
+    (void)mine.increment(alice, 3);
+    theirs.join(mine.reset(alice));
+    (void)theirs.increment(bob, 1);
+    (void)theirs.reset(bob);
+    mine.join(theirs);
+    BOOST_TEST(mine.value() == 0);
+}
+
+BOOST_AUTO_TEST_CASE(a_reset_that_overtakes_a_new_share_does_not_revive_the_old_one) {
+    resettable_counter mine;
+    (void)mine.increment(alice, 5);
+    (void)mine.reset(alice);
+    resettable_counter theirs = mine;
+    (void)mine.increment(alice, 1);
+    theirs.join(mine.reset(alice));
+    BOOST_TEST(theirs.value() == 0);
+}
+
+BOOST_AUTO_TEST_CASE(the_delta_of_a_reset_never_raises_the_value_in_any_order_of_delivery) {
+    laws::random_source random(testing::random_seed());
+    for (std::size_t round = 0; round < testing::cases_wanted(); ++round) {
+        std::vector<resettable_counter> states(3);
+        std::vector<resettable_counter> increments(1);
+        std::vector<resettable_counter> resets(1);
+        for (int step = 0; step < 100; ++step) {
+            const std::size_t here = random.below(states.size());
+            resettable_counter& state = states[here];
+            const std::int64_t before = state.value();
+            switch (random.below(4)) {
+            case 0:
+                increments.push_back(state.increment(laws::replica_number(here)));
+                break;
+            case 1:
+                resets.push_back(state.reset(laws::replica_number(here)));
+                break;
+            case 2:
+                state.join(increments[random.below(increments.size())]);
+                break;
+            default:
+                state.join(resets[random.below(resets.size())]);
+                BOOST_TEST_REQUIRE(state.value() <= before, "PHOENIX_TEST_SEED=" << testing::random_seed());
+            }
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(trap_negative_increment_is_refused) {
     resettable_counter counter;
     (void)counter.increment(alice, 2);
