@@ -92,6 +92,7 @@ constexpr row table[] = {
     {ENOENT, retry::never, "no such file or directory: check the path"},
     {ENOTDIR, retry::never, "a component of the path is not a directory"},
     {ENAMETOOLONG, retry::never, "path too long"},
+    {ESPIPE, retry::never, "expected a regular file, found a pipe or a terminal: save the data first"},
     {EROFS, retry::never, "read-only file system: choose another path"},
     {ENOSPC, retry::never, "no space left on the disk"},
     {EDQUOT, retry::never, "disk quota exceeded"},

@@ -55,7 +55,8 @@ int find_size(file_size_op& measuring) noexcept {
     struct stat found{};
     const int result = result_of([&] { return ::fstat(measuring.descriptor, &found); });
     measuring.bytes = static_cast<std::uint64_t>(found.st_size);
-    return result;
+    // The kernel gives a pipe the size 0, so callers would take it for an empty file.
+    return S_ISFIFO(found.st_mode) ? -ESPIPE : result;
 }
 
 int sync_directory(const char* path) noexcept {

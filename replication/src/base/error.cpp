@@ -150,6 +150,7 @@ public:
     case ENOTDIR:
     case EISDIR:
     case ENAMETOOLONG:
+    case ESPIPE:
     case EROFS:
     case EAFNOSUPPORT:
     case EPROTONOSUPPORT:

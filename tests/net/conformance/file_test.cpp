@@ -401,6 +401,20 @@ task<> fill_a_device() {
     BOOST_TEST(words.find("earlier") == std::string::npos, words);
 }
 
+task<> open_and_measure(std::string path) {
+    const file opened = co_await file::open(path);
+    [[maybe_unused]] const std::uint64_t bytes = co_await opened.size();
+}
+
+task<> measure_a_pipe() {
+    std::array<int, 2> ends{};
+    BOOST_TEST_REQUIRE(::pipe(ends.data()) == 0);
+    const std::string path = "/proc/self/fd/" + std::to_string(ends[0]);
+    const std::string words = co_await words_of(open_and_measure(path));
+    BOOST_TEST(words.find("expected a regular file") != std::string::npos, words);
+    std::ranges::for_each(ends, ::close);
+}
+
 class limited_files {
 public:
     explicit limited_files(rlim_t bytes) : ignores_(std::signal(SIGXFSZ, SIG_IGN)) {
@@ -582,6 +596,10 @@ CONFORMANCE_CASE(durable_writes_use_fdatasync_where_pwritev2_is_missing,
 
 CONFORMANCE_CASE(writing_to_a_full_device_fails, needs_kernel | needs_files) {
     row.open(loop_options())->run(fill_a_device());
+}
+
+CONFORMANCE_CASE(a_pipe_is_not_taken_for_an_empty_file, needs_kernel | needs_files) {
+    row.open(loop_options())->run(measure_a_pipe());
 }
 
 CONFORMANCE_CASE(writing_beyond_the_file_size_limit_fails, needs_kernel | needs_files) {
