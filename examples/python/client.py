@@ -5,6 +5,8 @@
         print(client.read(Counter, b"hits"))
 """
 
+import logging
+import time
 from contextlib import suppress
 from itertools import count, pairwise
 
@@ -15,6 +17,7 @@ from merkle import MerkleTree, first_u64, type_id
 APPLY, REMOVE, EXPIRE, PERSIST = range(4)  # the actions of client_write
 CHILDREN, LIST = 0, 2  # the queries of merkle_request
 CALL_TIMEOUT_NS = 5 * 10**9
+SILENT_WAIT_SECONDS = 3
 LISTED_MAX = 32  # For a subtree with more objects, another step down is cheaper than a list.
 
 
@@ -44,7 +47,11 @@ class Client:
         self.frames, self.calls = count(1), count(1)
         self.link = Link(address, cluster, secret, self.types)
         self.link.send("ClientSubscribe", wholeStates=True)
+        warn_at = time.monotonic() + SILENT_WAIT_SECONDS
         while not self.is_complete:
+            if not self.objects and time.monotonic() > warn_at:
+                logging.getLogger(__name__).warning("waiting for objects: a node sends none while it is loading")
+                warn_at = float("inf")
             self.poll()
 
     def __enter__(self):

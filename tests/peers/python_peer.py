@@ -13,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, redirect_stderr, suppress
 from pathlib import Path
 from unittest import mock
 
@@ -246,6 +246,18 @@ def a_program_without_optional_parts_says_so():
         expect_error(ConnectionError, "accept_client_reads", Client, *member)
 
 
+def a_client_of_a_loading_node_says_why_it_waits(program):
+    ports = free_ports(2)
+    clients = []
+    waiting = threading.Thread(target=lambda: clients.append(connect(ports[0])), daemon=True)
+    with Program(program, 1, *ports), redirect_stderr(io.StringIO()) as said:
+        waiting.start()
+        within(20, lambda: "loading" in said.getvalue(), "the client to say why it waits")
+        with Program(program, 2, *ports[::-1]):
+            within(20, lambda: clients, "the client to get its copy")
+            clients[0].link.close()
+
+
 def run(_given, random):
     ports = free_ports(2)
     program = BUILT_EXAMPLES / "hello-clients"
@@ -255,6 +267,7 @@ def run(_given, random):
         forgeries_are_refused(ports[0])
         a_repair_does_not_undo_a_later_change(ports[0])
         a_descent_finds_differences(ports, random)
+    a_client_of_a_loading_node_says_why_it_waits(program)
     a_program_without_optional_parts_says_so()
 
 
