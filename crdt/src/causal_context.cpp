@@ -125,11 +125,13 @@ bool causal_context::has_unused(std::span<const std::size_t> live) const noexcep
 
 bool causal_context::drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                                  const replica_id& here) noexcept {
+    // Also if the dots of `here` stay. A repair learns the used numbers by removing and collecting the old state, and
+    // some removals leave live dots, such as the reset of a counter.
+    start_above(max(here));
     bool has_dropped = false;
     for (entry& mine : entries_) {
         const replica_slot slot = stable.find_slot(mine.replica);
         if (slot != no_slot && live[slot] == 0 && stable.entries_[slot].known == mine.known) {
-            start_above(mine.replica == here ? mine.known.max() : 0);
             mine.known = {};
             has_dropped = true;
         }

@@ -86,6 +86,19 @@ constexpr std::uint64_t folded_share_bit = std::uint64_t{1} << 63;
     return floor.replica == share.replica && floor.birth >= share.birth;
 }
 
+/// Returns the lowest birth to which none of the floors applies. The replica's next dot is lower only if a repair could
+/// not read its used numbers from the damaged object.
+[[nodiscard]] std::uint64_t first_birth_above(const detail::dot_fun<counter_floors>& resets,
+                                              const replica_id& replica) noexcept {
+    std::uint64_t latest = 0;
+    for (const auto& [under, floors] : resets) {
+        for (const counter_share& floor : floors.all) {
+            latest = floor.replica == replica ? std::max(latest, floor.birth) : latest;
+        }
+    }
+    return std::min(latest + 1, detail::max_counter);
+}
+
 } // namespace
 
 template <class Visitor>
@@ -316,7 +329,7 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
     const compact_dot minted = edit_.mint();
     if (begins) {
         share.replica = edit_.context().replica(minted.slot());
-        share.birth = minted.counter();
+        share.birth = std::max(minted.counter(), first_birth_above(mine_.floors_, share.replica));
     }
     if (own != mine_.shares_.end()) {
         erase(&resettable_counter_store::shares_, before);

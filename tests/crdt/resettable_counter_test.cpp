@@ -220,6 +220,23 @@ BOOST_AUTO_TEST_CASE(the_delta_of_a_reset_never_raises_the_value_in_any_order_of
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_new_share_counts_even_if_its_replica_has_lost_its_used_numbers) {
+    resettable_counter mine;
+    mine.start_above({.dots = 20});
+    (void)mine.increment(alice, 5);
+    (void)mine.increment(bob, 1);
+    resettable_counter theirs = mine;
+    (void)mine.reset(carol);
+    mine.join(theirs.increment(bob, 1));
+    (void)mine.retire(alice, mine);
+    mine.collect(mine, alice);
+    // Only the floors still tell of Alice's share.
+    auto repaired = decode<resettable_counter>(encode(mine));
+    BOOST_TEST_REQUIRE(repaired.context().max(alice) == 0U);
+    (void)repaired.increment(alice, 100);
+    BOOST_TEST(repaired.value() == 101);
+}
+
 BOOST_AUTO_TEST_CASE(trap_negative_increment_is_refused) {
     resettable_counter counter;
     (void)counter.increment(alice, 2);

@@ -1,6 +1,7 @@
 // The object store: creation of objects, pending changes, and notification of observers.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -241,6 +242,20 @@ BOOST_AUTO_TEST_CASE(observers_are_notified_in_the_order_in_which_they_were_adde
     BOOST_TEST(first.told == std::vector<std::string>{"here basket 1"}, boost::test_tools::per_element());
     const std::vector<std::string> expected{"here basket 1", "elsewhere basket 2"};
     BOOST_TEST(second.told == expected, boost::test_tools::per_element());
+}
+
+BOOST_AUTO_TEST_CASE(a_restored_object_reuses_no_dots_even_if_a_removal_would_leave_some_alive) {
+    using visits = crdt::resettable_counter;
+    type_registry known;
+    known.add<visits>("visits");
+    object_store objects(known, self);
+    visits theirs;
+    objects.join(known.at<visits>().id(), "home", crdt::encode(theirs.increment(self, 1)));
+    (void)theirs.reset(other);
+    objects.restore(known.at<visits>().id(), "home", crdt::encode(visits()));
+    objects.edit<visits>("home", [](auto&& counter) { counter.increment(100); });
+    theirs.join(objects.read<visits>("home"));
+    BOOST_TEST(theirs.value() == 100);
 }
 
 BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_and_notifies_observers_but_sends_nothing) {
