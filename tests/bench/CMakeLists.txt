@@ -28,7 +28,8 @@ phoenix_bench_program(phoenix_bench_micro "phoenix_bench_micro.cpp;malloc_counte
 phoenix_bench_program(phoenix_bench_net phoenix_bench_net.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_steps phoenix_bench_steps.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_udp phoenix_bench_udp.cpp phoenix::net phoenix_asio)
-phoenix_bench_program(phoenix_bench_tls "phoenix_bench_tls.cpp;../net/test_authority.cpp" phoenix::tls OpenSSL::SSL)
+phoenix_bench_program(phoenix_bench_tls "phoenix_bench_tls.cpp;../net/test_authority.cpp" phoenix::tls
+  OpenSSL::SSL OpenSSL::Crypto)
 phoenix_bench_program(phoenix_bench_codec "phoenix_bench_codec.cpp;crdt/measure.cpp" phoenix::codec)
 set(crdt_parts crdt/measure.cpp crdt/or_set.cpp crdt/or_set_flatness.cpp crdt/maps.cpp crdt/sequence.cpp crdt/digest.cpp)
 phoenix_bench_program(phoenix_bench_crdt "phoenix_bench_crdt.cpp;${crdt_parts}" phoenix::crdt)

@@ -3,7 +3,8 @@
 phoenix_sources(sources)
 add_executable(phoenix_sim ${sources} ../net/test_authority.cpp ../support/test_cluster.cpp)
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
-target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_peer phoenix::replication phoenix::sim_runner OpenSSL::SSL)
+target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_peer phoenix::replication phoenix::sim_runner
+  OpenSSL::SSL OpenSSL::Crypto)
 phoenix_link_libraries_first(phoenix_sim)
 # phoenix-sim reuses the precompiled header of the examples, and so needs the same flags.
 set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)

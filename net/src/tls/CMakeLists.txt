@@ -1,3 +1,3 @@
 # Unlike phoenix::net, this library needs OpenSSL.
 phoenix_library(tls .)
-target_link_libraries(phoenix_tls PUBLIC phoenix_net PRIVATE OpenSSL::SSL)
+target_link_libraries(phoenix_tls PUBLIC phoenix_net PRIVATE OpenSSL::SSL OpenSSL::Crypto)
