@@ -141,7 +141,8 @@ task<> root_tasks(stream_pair&, int count) {
     loop& here = co_await this_loop();
     for (int i = 0; i < count; ++i) {
         here.spawn(i % 2 == 0 ? nothing() : later());
-        if (i % 16 == 15) {
+        // The last tasks must end too. Otherwise, the next call needs more frames at once than the warm-up did.
+        if (i % 16 == 15 || i + 1 == count) {
             co_await yield();
             co_await yield();
         }
