@@ -73,7 +73,7 @@ concept retiring = collectable<T> && requires(T& mine, const replica_id& here, c
 ///   survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
 /// - `start_above(numbers)` sets lower bounds: this replica's first dot and first counter total will exceed them.
-///   `start()` returns these bounds. collect() raises them to the highest numbers that this replica used in the dropped
+///   `start()` returns these bounds. collect() raises them at least to the numbers that this replica used in dropped
 ///   data. The bounds are local: they are neither compared nor encoded.
 /// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if that data had never arrived.
 ///   Removals are kept. `writers` must be sorted.

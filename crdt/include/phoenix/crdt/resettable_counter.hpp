@@ -38,8 +38,8 @@ namespace phoenix::crdt {
 
 namespace detail {
 
-/// The totals of a replica since the write that started this share. `birth` is the dot::counter of that write. This
-/// type also represents a floor: a snapshot of a share at the time of a reset.
+/// The totals of a replica since the write that started this share. `birth` is at least the dot::counter of that
+/// write. This type also represents a floor: a snapshot of a share at the time of a reset.
 ///
 /// In a folded share, the highest bit of the incarnation is set. Its first write only prepares it, so that resets
 /// record a floor for it. The share counts from its second write on.
@@ -130,7 +130,7 @@ private:
     [[nodiscard]] detail::counter_share unreset(const detail::counter_share& share) const noexcept;
     [[nodiscard]] bool is_reset(const detail::counter_share& share) const noexcept;
 
-    /// The floors of a new reset: all current totals, plus earlier floors whose shares have not arrived yet.
+    /// The floors of a new reset: for each replica, the latest of its current totals and its earlier floors.
     [[nodiscard]] detail::counter_floors floors_of_reset() const;
 
     detail::dot_fun<detail::counter_share> shares_;

@@ -166,8 +166,8 @@ public:
     [[nodiscard]] bool has_unused(std::span<const std::size_t> live) const noexcept;
 
     /// Removes the dots of each replica that has no live dots in `stable` and has not written since that state. The
-    /// replica keeps its slot. `live` has the number of live dots in each slot of `stable`. If the dots of `here` are
-    /// removed, start() is raised to their highest counter. Returns true if any dots were removed.
+    /// replica keeps its slot. `live` has the number of live dots in each slot of `stable`. Raises start() to the
+    /// highest counter of `here`. Returns true if any dots were removed.
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
 
