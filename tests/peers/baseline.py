@@ -508,7 +508,7 @@ CHECKS = {"names": check_names, "frames": check_frames, "link": check_link, "bac
 def record(given):
     expect(given.agent_node, "expected --agent-node")
     folder = given.baselines / given.record
-    expect(all(path.name == "program.cpp" for path in folder.glob("*")), # the only file that is written by hand
+    expect(all(path.suffix == ".cpp" for path in folder.glob("*")), # the only files that are written by hand
            f"expected no baseline {given.record} yet, since a released one must not change")
     with tempfile.TemporaryDirectory(prefix="phoenix-") as scratch:
         for part in record_names, record_link, record_cluster, record_agents:

@@ -1,5 +1,5 @@
 // A user's program, written for Phoenix 1.0. Every later 1.x release must compile it unchanged.
-// It includes every supported header. lint/package only compiles it, and never runs it.
+// With boost_asio.cpp, it includes every supported header. lint/package only compiles it, and never runs it.
 #include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>
@@ -53,7 +53,6 @@
 #include <phoenix/crdt/two_phase_set.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
-#include <phoenix/net/asio/boost.hpp>
 #include <phoenix/net/asio/bridge.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/connect.hpp>

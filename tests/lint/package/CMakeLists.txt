@@ -2,14 +2,14 @@
 cmake_minimum_required(VERSION 3.25)
 project(phoenix_user LANGUAGES C CXX)
 find_package(phoenix 1.0 REQUIRED COMPONENTS net tls codec crdt sim_runner)
-add_executable(user "${USER_FOLDER}/user.cpp")
+add_executable(user "${USER_FOLDER}/user.cpp" "${USER_FOLDER}/boost_user.cpp")
 target_link_libraries(user PRIVATE phoenix::net phoenix::tls phoenix::codec phoenix::crdt phoenix::sim_runner)
 find_path(USER_ASIO asio.hpp REQUIRED)
 target_include_directories(user SYSTEM PRIVATE "${USER_ASIO}")
 phoenix_check_coroutines(user)
 
 # The programs that were written for the releases. A later release may deprecate what they use, so warnings are allowed.
-file(GLOB programs "${CMAKE_CURRENT_SOURCE_DIR}/../../compatibility/*/program.cpp")
+file(GLOB programs "${CMAKE_CURRENT_SOURCE_DIR}/../../compatibility/*/*.cpp")
 add_library(recorded OBJECT EXCLUDE_FROM_ALL ${programs})
 target_link_libraries(recorded PRIVATE phoenix::replication phoenix::sim_runner)
 target_include_directories(recorded SYSTEM PRIVATE "${USER_ASIO}")

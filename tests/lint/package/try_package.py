@@ -48,7 +48,9 @@ def main():
         sys.exit(f"expected config.hpp and the public headers of net to be installed, found {headers}")
     source = work / "user.cpp"
     # Some versions of Boost.Asio cannot share a source with standalone Asio.
-    source.write_text("".join(f"#include <{header}>\n" for header in headers if "/boost_" not in header)
+    boost = "phoenix/net/asio/boost.hpp"
+    (work / "boost_user.cpp").write_text(f"#include <{boost}>\n")
+    source.write_text("".join(f"#include <{header}>\n" for header in headers if header != boost)
                       + """
 int main(int count, char** arguments) {
     PHOENIX_ASSERT(PHOENIX_VERSION_STRING[0] != 0, "a version");
@@ -86,7 +88,8 @@ def try_recorded_programs(options, include, headers, build):
         program = folder / "program.cpp"
         if not program.exists():
             sys.exit(f"expected {program}: see the README of the baselines")
-        included = re.findall(r"^#include <(.*)>", program.read_text(), re.MULTILINE)
+        sources = "".join(path.read_text() for path in folder.glob("*.cpp"))
+        included = re.findall(r"^#include <(.*)>", sources, re.MULTILINE)
         missing = sorted(set(headers) - {*included, "phoenix/replication/unstable.hpp"})
         if missing and folder.name == version:
             sys.exit(f"expected {program} to include {missing}. If {version} is released, raise the minor version instead")
