@@ -136,7 +136,8 @@ def try_shared(options, build):
         "-DCMAKE_INSTALL_PREFIX=/opt/phoenix", "-DCMAKE_INSTALL_LIBDIR=/opt/phoenix/lib64",
         f"-DCMAKE_CXX_COMPILER={options.compiler}", *(f"-D{each}" for each in unused))
     script = (build / "cmake_install.cmake").read_text().replace("\\", "")
-    paths = sorted(set(re.findall(r'NEW_RPATH "(.*)"', script)))
+    # CMake 3 writes "path", and CMake 4.4 writes [[path]].
+    paths = sorted({path.strip('"[]') for path in re.findall(r"NEW_RPATH (.*)\)", script)})
     if paths != ["$ORIGIN", "$ORIGIN/../lib64"]:
         sys.exit(f"expected the search paths $ORIGIN and $ORIGIN/../lib64, found {paths}")
 
