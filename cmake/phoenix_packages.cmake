@@ -16,9 +16,13 @@ function(phoenix_install_debian_documents package component)
     COMPONENT ${component} EXCLUDE_FROM_ALL)
   install(FILES cmake/debian/copyright "${changelog}.gz" DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
   # These libraries are compiled in, and their licences ask for a notice. examples/deploy/Dockerfile has the same list.
-  # A packager who takes them from elsewhere than Debian must add their notices.
   foreach(library IN ITEMS cli11 flatbuffers tomlplusplus xxhash)
-    install(FILES /usr/share/doc/lib${library}-dev/copyright RENAME copyright.${library} OPTIONAL
+    set(notice /usr/share/doc/lib${library}-dev/copyright)
+    install(CODE "
+      if(NOT EXISTS ${notice})
+        message(WARNING \"expected ${notice}: add the notice of ${library} to ${package} before you distribute it\")
+      endif()" COMPONENT ${component} EXCLUDE_FROM_ALL)
+    install(FILES ${notice} RENAME copyright.${library} OPTIONAL
       DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
   endforeach()
 endfunction()
