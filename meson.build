@@ -43,6 +43,15 @@ endforeach
 
 version_parts = meson.project_version().split('.')
 soversion = '.'.join([version_parts[0], version_parts[1]])
+# A program's RUNPATH holds only for the libraries that it names itself, so each library needs its own.
+library_rpath = ''
+program_rpath = ''
+if get_option('default_library') != 'static'
+  library_rpath = '$ORIGIN'
+  # fs.relative_to() needs Meson 1.3.
+  program_rpath = '$ORIGIN' / run_command(python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))',
+    get_option('prefix') / get_option('libdir'), get_option('prefix') / get_option('bindir'), check: true).stdout().strip()
+endif
 foreach name : ['uring', 'lz4', 'snappy', 'zstd']
   add_project_arguments('-DPHOENIX_HAS_@0@=@1@'.format(name.to_upper(), get_option(name) ? 1 : 0), language: 'cpp')
 endforeach
@@ -71,7 +80,7 @@ foreach option, folder : {'examples': 'examples', 'tests': 'tests', 'benchmarks'
   endif
 endforeach
 
-# Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
+# Installs the public headers as <phoenix/net/...>, and pkg-config files.
 foreach folder : ['.'] + folders
   install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'),
     exclude_files: 'codec/detail/generated/meson.build')
@@ -81,15 +90,16 @@ endforeach
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 install_data('LICENSE', 'net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
-pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
-pkgconfig.generate(phoenix_net_sim, name: 'phoenix_net_sim', description: 'Phoenix: simulated machines')
-pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams')
+# Meson lists all dependencies of a shared library as private, so `libraries` names those that public headers call.
+pkgconfig.generate(phoenix_net, libraries: threads, description: 'Phoenix: coroutines over sockets and files')
+pkgconfig.generate(phoenix_net_sim, libraries: phoenix_net, description: 'Phoenix: simulated machines')
+pkgconfig.generate(phoenix_tls, libraries: phoenix_net, description: 'Phoenix: encrypted streams')
 if has_cli11
-  pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
+  pkgconfig.generate(phoenix_sim_runner, libraries: phoenix_net_sim,
     description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
-pkgconfig.generate(libraries: [replication_parts, phoenix_node, '-Wl,--gc-sections'],
-  version: meson.project_version(), name: 'phoenix_replication',
+pkgconfig.generate(phoenix_codec, description: 'Phoenix: frames and messages')
+pkgconfig.generate(phoenix_crdt, description: 'Phoenix: replicated data types')
+pkgconfig.generate(name: 'phoenix_replication', version: meson.project_version(),
+  libraries: [replication_parts, phoenix_node, phoenix_tls, phoenix_codec, phoenix_crdt, '-Wl,--gc-sections'],
   description: 'Phoenix: nodes that replicate typed state')
-pkgconfig.generate(phoenix_codec, name: 'phoenix_codec', description: 'Phoenix: frames and messages')
-pkgconfig.generate(phoenix_crdt, name: 'phoenix_crdt', description: 'Phoenix: replicated data types')

@@ -9,5 +9,5 @@ phoenix_codec = library('phoenix_codec', codec_sources,
   # In its usual namespace, the linker would merge this copy of FlatBuffers with the program's, whatever their versions.
   cpp_args: '-Dflatbuffers=phoenix_flatbuffers',
   version: meson.project_version(), soversion: soversion,
-  install: true)
+  install: true, install_rpath: library_rpath)
 phoenix_codec_dep = declare_dependency(link_with: phoenix_codec, sources: codec_headers, dependencies: own_public)

@@ -8,7 +8,7 @@ endforeach
 phoenix_net = library('phoenix_net', net_sources,
   dependencies: [own_private, asio, liburing, threads, cxx.find_library('resolv')],
   version: meson.project_version(), soversion: soversion,
-  install: true)
+  install: true, install_rpath: library_rpath)
 phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [own_public, threads])
 
 sim_sources = []
@@ -23,7 +23,7 @@ endforeach
 sim_sources += configure_file(input: 'src/sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
 phoenix_net_sim = library('phoenix_net_sim', sim_sources, dependencies: [own_private, phoenix_net_dep],
   version: meson.project_version(), soversion: soversion,
-  install: true)
+  install: true, install_rpath: library_rpath)
 phoenix_net_sim_dep = declare_dependency(link_with: phoenix_net_sim, dependencies: phoenix_net_dep)
 
 tls_sources = []
@@ -33,7 +33,7 @@ endforeach
 phoenix_tls = library('phoenix_tls', tls_sources,
   dependencies: [own_private, phoenix_net_dep, libssl, libcrypto],
   version: meson.project_version(), soversion: soversion,
-  install: true)
+  install: true, install_rpath: library_rpath)
 phoenix_tls_dep = declare_dependency(link_with: phoenix_tls, dependencies: phoenix_net_dep)
 
 # The runner of phoenix-sim, for programs that simulate their own services. These programs do not need CLI11 themselves.
@@ -46,6 +46,6 @@ if has_cli11
   phoenix_sim_runner = library('phoenix_sim_runner', runner_sources,
     dependencies: [own_private, phoenix_net_sim_dep], cpp_args: '-DCLI=phoenix_cli',
     version: meson.project_version(), soversion: soversion,
-    install: true)
+    install: true, install_rpath: library_rpath)
   phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_sim_dep)
 endif

@@ -6,8 +6,8 @@ phoenix_node = library('phoenix_node', node_sources,
   cpp_args: '-Dpfr=phoenix_pfr', # see CMakeLists.txt
   dependencies: [own_private, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep, libcrypto],
   version: meson.project_version(), soversion: soversion,
-  install: true)
-phoenix_node_dep = declare_dependency(link_with: phoenix_node, link_args: '-Wl,--gc-sections',
+  install: true, install_rpath: library_rpath)
+phoenix_node_dep = declare_dependency(link_with: phoenix_node,
   dependencies: [own_public, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
 
 replication_parts = []
@@ -23,7 +23,8 @@ foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', '
     cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
     link_with: part in ['agents', 'keyspace', 'pubsub'] ? replication_parts : [],
     version: meson.project_version(), soversion: soversion,
-    install: true)
+    install: true, install_rpath: library_rpath)
   replication_parts = [part_library] + replication_parts
 endforeach
-phoenix_replication_dep = declare_dependency(link_with: replication_parts, dependencies: phoenix_node_dep)
+phoenix_replication_dep = declare_dependency(link_with: replication_parts, link_args: '-Wl,--gc-sections',
+  dependencies: phoenix_node_dep)

@@ -15,4 +15,5 @@ example_peer = static_library('example_peer', peer_sources, include_directories:
     get_option('lua') ? dependency('lua5.1-c++') : []])
 example_peer_dep = declare_dependency(link_with: example_peer, include_directories: include_directories('..'),
   dependencies: [phoenix_replication_dep, phoenix_tls_dep])
-phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: example_peer_dep, install: true)
+phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: example_peer_dep,
+  install: true, install_rpath: program_rpath)

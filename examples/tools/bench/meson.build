@@ -15,4 +15,5 @@ example_bench = static_library('example_bench', bench_sources,
   dependencies: [example_peer_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
 example_bench_dep = declare_dependency(link_with: example_bench, include_directories: include_directories('../..'),
   dependencies: [example_peer_dep, example_resp_client_dep, boost_headers])
-phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: example_bench_dep, install: true)
+phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: example_bench_dep,
+  install: true, install_rpath: program_rpath)

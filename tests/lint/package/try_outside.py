@@ -3,10 +3,11 @@
 
   try_outside.py fetch          a CMake project that gets this repository's last commit with FetchContent
   try_outside.py meson          a Meson project that has it as a subproject
+  try_outside.py shared         installs shared libraries with Meson. Also starts the installed programs
   try_outside.py debian BUILD   makes the Debian packages of a build, and installs them into a fresh root. There, it also
                                 starts the three peers of the operating guide. Needs root and debootstrap
 
-try_package.py covers find_package and pkg-config. CXX chooses the compiler of the first two.
+try_package.py covers find_package and pkg-config. CXX chooses the compiler of the first three.
 """
 
 import argparse
@@ -70,6 +71,21 @@ def try_meson(work):
     run_isolated(COUNT_TO_TWO.format(work / "build/hits"))
 
 
+def try_shared(work):
+    build, prefix = work / "build", work / "prefix"
+    run("meson", "setup", build, ROOT, "--buildtype=plain", "--unity=on", "--unity-size=128", "--default-library=shared",
+        f"--prefix={prefix}", "--libdir=lib64", "-Dtests=false", "-Dbenchmarks=false")
+    run("ninja", "-C", build, "-j", len(os.sched_getaffinity(0)), "install")
+    for program in ("peer", "bench", "admin", "top"):
+        run(prefix / f"bin/phoenix-{program}", "--help")
+    search = os.pathsep.join(filter(None, [f"{prefix}/lib64/pkgconfig", os.environ.get("PKG_CONFIG_PATH")]))
+    flags = run("pkg-config", "--cflags", "--libs", "phoenix_replication", env={**os.environ, "PKG_CONFIG_PATH": search})
+    # With --as-needed, the program names only some of the libraries, and these must find the others.
+    run(os.environ.get("CXX", "c++"), "-std=c++20", work / "hits.cpp", "-o", work / "hits",
+        f"-Wl,--as-needed,-rpath,{prefix}/lib64", *flags.split())
+    run_isolated(COUNT_TO_TWO.format(work / "hits"))
+
+
 def try_debian(work, build):
     root = work / "root"
     make_root(root)
@@ -100,6 +116,7 @@ def main():
     ways = parser.add_subparsers(required=True)
     ways.add_parser("fetch").set_defaults(check=try_fetch)
     ways.add_parser("meson").set_defaults(check=try_meson)
+    ways.add_parser("shared").set_defaults(check=try_shared)
     debian = ways.add_parser("debian")
     debian.add_argument("build")
     debian.set_defaults(check=try_debian)
