@@ -15,6 +15,9 @@ set(PHOENIX_TEST_ENVIRONMENT
 set(PHOENIX_TEST_TIMEOUT 300)
 if(PHOENIX_SANITIZE)
   set(PHOENIX_TEST_TIMEOUT 900)
+elseif(CMAKE_CROSSCOMPILING_EMULATOR)
+  # Under QEMU, codec/hostile_payload_test needs several minutes for seeds that make large messages.
+  set(PHOENIX_TEST_TIMEOUT 1800)
 endif()
 
 # Links the static libraries of a test program before its own object files. Both have copies of the same inline
