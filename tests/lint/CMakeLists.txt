@@ -69,8 +69,8 @@ if(PHOENIX_INSTALL)
     --work "${CMAKE_CURRENT_BINARY_DIR}/package" ${other_compiler})
   phoenix_command_test(lint/service "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/service/try_service.py"
     "${PROJECT_BINARY_DIR}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
-  # lint/package deletes and rebuilds a library.
-  set_tests_properties(lint/package lint/service PROPERTIES RESOURCE_LOCK installation)
+  # lint/package deletes and rebuilds a library. Both tests compile programs, which takes minutes beside other tests.
+  set_tests_properties(lint/package lint/service PROPERTIES RESOURCE_LOCK installation TIMEOUT 900)
 endif()
 
 phoenix_command_test(lint/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")
