@@ -26,5 +26,6 @@ foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', '
     install: true, install_rpath: library_rpath)
   replication_parts = [part_library] + replication_parts
 endforeach
+# On phoenix_node_dep, Meson would repeat this flag in the pkg-config file for each path through the parts.
 phoenix_replication_dep = declare_dependency(link_with: replication_parts, link_args: '-Wl,--gc-sections',
   dependencies: phoenix_node_dep)
