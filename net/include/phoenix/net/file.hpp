@@ -128,6 +128,7 @@ public:
     /// examples/basics/durable-log.cpp).
     [[nodiscard]] task<> sync_data();
 
+    /// Returns the length in bytes. Throws ESPIPE for a pipe, which has none.
     [[nodiscard]] task<std::uint64_t> size() const;
 
     /// Truncates the file to `bytes`, or extends it with zeros that take no disk space yet.
