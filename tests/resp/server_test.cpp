@@ -208,6 +208,10 @@ net::task<> leaves_too_much_unread(bench& here) {
     const std::string requests = repeated("GET a\r\n", 100'000);
     co_await peer.write(requests);
     co_await peer.flush();
+    // A client that began to read now could keep up with the server, and would never reach the limit.
+    while (here.run.stats().describe_errors().empty()) {
+        co_await net::sleep_for(1ms);
+    }
     const std::string said = co_await read_to_end(peer);
     const std::size_t last = said.rfind("-ERR ");
     BOOST_TEST_REQUIRE(last != std::string::npos);
