@@ -317,6 +317,31 @@ BOOST_AUTO_TEST_CASE(slices_replace_an_outvoted_copy_only_if_they_have_all_its_c
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_only_once_the_peer_has_its_latest_change) {
+    for (const bool is_sliced : {false, true}) {
+        fetch_lab here;
+        const std::uint64_t type = lab_types().at<text_set>().id();
+        if (!is_sliced) {
+            here.theirs.restore(type, "basket", crdt::encode(text_set().add({2, 1}, "0")));
+        }
+        const std::vector<std::byte> latest = crdt::encode(text_set().add({3, 1}, "tea"));
+        here.mine.join(type, "basket", latest);
+        here.my_index.update();
+        const_cast<text_set&>(here.mine.read<text_set>("basket")).add({99, 1}, "poison");
+
+        here.my_host.settled = here.mine.changes() - 1;
+        here.fetch(object_fetcher::purpose::receive, here.theirs.changes());
+        BOOST_TEST(here.mine.read<text_set>("basket").contains("tea"));
+        BOOST_TEST(here.my_index.is_corrupt(0));
+
+        here.theirs.join(type, "basket", latest);
+        here.my_host.settled = here.mine.changes();
+        here.fetch(object_fetcher::purpose::receive, here.theirs.changes());
+        BOOST_TEST(here.mine.read<text_set>("basket").contains("tea"));
+        BOOST_TEST(!here.mine.read<text_set>("basket").contains("poison"));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
     fetch_lab here;
     const std::vector<std::byte> bytes(9, std::byte{0xff});
