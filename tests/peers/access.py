@@ -38,6 +38,8 @@ ACL SETUSER a reset;ACL LIST;ACL SETUSER a +@all -get nopass;ACL GETUSER a;ACL S
 ACL SETUSER a %X~a;ACL SETUSER a %~a;ACL SETUSER a +none;ACL SETUSER a +@none;ACL SETUSER a +client|none;ACL SETUSER a^b
 ACL SETUSER a ~a^b;ACL LIST;ACL DELUSER a default;ACL DELUSER a a none;ACL GENPASS 0;ACL GENPASS x;ACL GENPASS 4097;ACL GENPASS 1 2
 ACL SETUSER b on >x +@all -@dangerous +acl +acl|whoami -echo %R~r* %W~w* ~k*;ACL DRYRUN none get a;ACL DRYRUN b none;ACL DRYRUN b get
+ACL DRYRUN b client none;ACL DRYRUN b client id x;ACL DRYRUN b memory;ACL DRYRUN b memory usage w;ACL DRYRUN b memory usage a
+ACL SETUSER c ~* +@read;ACL DRYRUN c memory usage k;ACL SETUSER c +@all -@read;ACL DRYRUN c memory usage k;ACL DELUSER c
 ACL DRYRUN b get k;ACL DRYRUN b get w;ACL DRYRUN b echo a;ACL DRYRUN b client list;ACL LOG;ACL LOG x;ACL LOG 1 2;ACL LOG -1
 AUTH x;AUTH b y;AUTH b x y;AUTH b x;ACL WHOAMI;ECHO a;CLIENT LIST;CLIENT NOSUCH;CLIENT ID x;CONFIG GET save;FLUSHALL;GET a;GET r;SET r 1
 SET w 1;SET w 1 GET;MSET k 1 a 2;MULTI;GET a;EXEC;MULTI;SET k 1;ACL SETUSER b -set;SET k 2;ACL SETUSER b resetkeys;GET k;EXEC;ACL LOG RESET

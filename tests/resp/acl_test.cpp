@@ -84,7 +84,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
         BOOST_TEST_INFO_SCOPE(each.name);
         const std::span<const acl_command> family = acl_family_of(each.name);
         BOOST_TEST_REQUIRE((!family.empty() && family.front().name == each.name));
-        const acl_command& entry = family.front();
+        // MEMORY has the flags and the key of its subcommand USAGE.
+        const acl_command& entry = each.name == "memory" ? family.back() : family.front();
         const auto is_in = [&](std::string_view name) {
             return (entry.categories & acl_category_of(name).value()) != 0;
         };

@@ -121,7 +121,7 @@ constexpr std::array entries{
     acl_command{"latency|help", slow, acl_need::nothing, 2},
     acl_command{"latency|histogram", operating},
     acl_command{"latency|latest", operating, acl_need::nothing, 2},
-    acl_command{"memory", read | slow, acl_need::any},
+    acl_command{"memory", slow},
     acl_command{"memory|help", slow, acl_need::nothing, 2},
     acl_command{"memory|usage", read | slow, acl_need::any, -3},
     acl_command{"mget", read | string | fast, acl_need::read},
@@ -290,25 +290,29 @@ std::span<const acl_command> acl_family_of(std::string_view name) noexcept {
     return std::ranges::equal_range(acl_table::entries, name, {}, &acl_command::parent);
 }
 
-const acl_command& acl_command_of(const command& what, std::span<const std::string_view> request) {
+const acl_command* find_acl_command(const command& what, std::span<const std::string_view> request) {
     const std::span<const acl_command> family = acl_family_of(what.name);
     if (family.empty()) {
         refuse(fmt::format("NOPERM the command '{}' has no categories", what.name));
     }
     if (family.size() == 1 || request.size() == 1) {
-        return family.front();
+        return &family.front();
     }
     for (const acl_command& each : family.subspan(1)) {
         if (equals_nocase(each.name.substr(what.name.size() + 1), request[1])) {
             if (!each.accepts(request.size())) {
                 refuse_count(each.name);
             }
-            return each;
+            return &each;
         }
     }
     // The handlers of these commands answer an unknown subcommand with a list of the known ones.
-    if (what.name.starts_with("phoenix.")) {
-        return family.front();
+    return what.name.starts_with("phoenix.") ? &family.front() : nullptr;
+}
+
+const acl_command& acl_command_of(const command& what, std::span<const std::string_view> request) {
+    if (const acl_command* const found = find_acl_command(what, request)) {
+        return *found;
     }
     std::string upper(what.name);
     std::ranges::transform(upper, upper.begin(), [](char c) { return static_cast<char>(c - ('a' - 'A')); });

@@ -84,6 +84,10 @@ inline constexpr std::size_t acl_commands_max = 256;
 [[nodiscard]] const acl_command& acl_command_of(const command& what,
                                                 std::span<const std::string_view> request);
 
+/// Like acl_command_of(), but returns null if the subcommand is unknown.
+[[nodiscard]] const acl_command* find_acl_command(const command& what,
+                                                  std::span<const std::string_view> request);
+
 /// Returns the text with its ASCII letters in lower case.
 [[nodiscard]] std::string lower_case(std::string_view text);
 

@@ -150,11 +150,11 @@ void acl_dryrun(call& c) {
     }
     const std::span<const std::string_view> request = c.arguments.subspan(3);
     const command* const what = find_command(request[0]);
-    if (what == nullptr) {
-        refuse(fmt::format("ERR Command '{}' not found", request[0]));
-    }
-    if (!what->accepts(request.size())) {
+    if (what != nullptr && !what->accepts(request.size())) {
         refuse_count(what->name);
+    }
+    if (what == nullptr || find_acl_command(*what, request) == nullptr) {
+        refuse(fmt::format("ERR Command '{}' not found", request[0]));
     }
     const std::optional<acl_denial> denial = user->check(*what, request);
     if (!denial) {
