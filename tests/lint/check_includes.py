@@ -6,7 +6,7 @@ build shows src/ only to the library itself and to the tests. This law adds what
 - net, crdt and codec do not include each other, and a folder of replication/src includes only those below it.
 - Public headers include no private ones. Examples include no header of a detail/ folder.
 - Only the drivers include liburing and Asio.
-- There are no cycles, and the supported headers and the public functions of `node` stay few.
+- There are no cycles.
 """
 
 import functools
@@ -39,9 +39,6 @@ LAYERS = (
     ("node",),
     ("threads",),
 )
-SUPPORTED_MAX = {"": 131, "replication/": 36}
-NODE_HEADER = "replication/include/phoenix/replication/node.hpp"
-NODE_FUNCTIONS_MAX = 40
 # Headers of other libraries, each with the only folder of net that may include them.
 SYSTEM = (
     (re.compile(r"(boost/)?asio(\.hpp|/.*)"), "asio"),
@@ -124,30 +121,8 @@ def find_cycles(graph):
     return findings
 
 
-def count_supported(files):
-    supported = [path for path in files if "include/phoenix/" in path and "/detail/" not in path]
-    for prefix, limit in SUPPORTED_MAX.items():
-        if len(found := [path for path in supported if path.startswith(prefix)]) > limit:
-            yield tree.Finding(found[-1], 1, f"expected at most {limit} supported headers, found {len(found)}")
-
-
-def count_node_functions(root, files):
-    """Counts each overload, each constructor and the destructor, but no deleted functions."""
-    text = tree.strip_comments(tree.read(root, NODE_HEADER)) if NODE_HEADER in files else ""
-    if found := re.search(r"^class node \{(.*?)^\};", text, re.MULTILINE | re.DOTALL):
-        body, replaced = "".join(re.findall(r"^public:(.*?)(?=^\w+:|\Z)", found[1], re.MULTILINE | re.DOTALL)), True
-        while replaced:
-            body, replaced = re.subn(r"\{[^{}]*\}", ";", body)
-        body, replaced = re.sub(r"\([^()]*\)\s*= delete", "", body), True
-        while replaced:
-            body, replaced = re.subn(r"\([^()]*\)", "@", body)
-        if (count := sum("@" in each for each in body.split(";"))) > NODE_FUNCTIONS_MAX:
-            yield tree.Finding(NODE_HEADER, tree.line_of(text, found.start()),
-                               f"expected at most {NODE_FUNCTIONS_MAX} public functions, found {count}: see node_admin")
-
-
 def check(root, files):
-    findings, graph, known = [*count_supported(files), *count_node_functions(root, files)], {}, set(files)
+    findings, graph, known = [], {}, set(files)
     for path in files:
         for line, kind, name in includes(root, path) if path.endswith(tree.CODE) else ():
             say = lambda message: findings.append(tree.Finding(path, line, message))

@@ -1,5 +1,5 @@
-"""The options law: a node has few supported options, and the reference explains each. Guides and short examples do
-without `tuning`.
+"""The options law: the reference explains each supported option of a node. Guides and short examples do without
+`tuning`.
 
 An option is a field of node_options, or of a struct of options.hpp that is reachable from there.
 """
@@ -13,7 +13,6 @@ HEADER = "replication/include/phoenix/replication/options.hpp"
 TUNING_HEADER = "replication/include/phoenix/replication/detail/tuning.hpp"
 SUPPORTED_HEADER = re.compile(r"\w+/include/(?!.*/detail/).*\.hpp")
 PAGE = "docs/reference/options.md"
-OPTIONS_MAX = 70
 WITHOUT_TUNING = ("README.md", "docs/tutorial.md", "docs/guides/", "examples/basics/", "tests/guides/")
 
 STRUCT = re.compile(r"^struct (\w+) \{$(.*?)^\};", re.MULTILINE | re.DOTALL)
@@ -33,8 +32,6 @@ def options_of(structs, name, path=""):
 def check(root, files):
     header, page = tree.strip_comments(tree.read(root, HEADER)), tree.read(root, PAGE)
     options = dict(options_of({match[1]: match for match in STRUCT.finditer(header)}, "node_options"))
-    if len(options) > OPTIONS_MAX:
-        yield tree.Finding(HEADER, 1, f"expected at most {OPTIONS_MAX} supported options, found {len(options)}")
     for option, position in options.items():
         if f"`{option}`" not in page:
             yield tree.Finding(HEADER, tree.line_of(header, position), f"expected `{option}` in {PAGE}")

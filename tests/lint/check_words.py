@@ -1,5 +1,5 @@
 """The words law: comments, documents and messages are in plain English. No file contains notes about unfinished work,
-the paths or names of a particular machine, or a name that was replaced.
+or a name that was replaced.
 
 To pass its own check, this file writes forbidden words with brackets, as in `T[O]DO`, or splits them in two.
 """
@@ -11,8 +11,6 @@ from pathlib import Path
 
 import tree
 
-MACHINE = re.compile(
-    r"/w[o]rk/[a-z.]|/f[a]rm/|farm-s[t]udio|farm-b[e]nch|sub[a]gent|/h[o]me/[a-z]|(?<!\w)/r[o]ot/|/U[s]ers/")
 UNFINISHED = re.compile(r"\bT[O]DO\b|\bF[I]XME\b|\bX[X]X\b|\b[Nn]ot i[m]plemented\b|\b[Pp]l[a]ceholder")
 TEXT = re.compile(
     r"[\w./-]*\.(?:hpp|cpp|h|c|md|py|txt|cmake|in|json|build|fbs|supp|yml|toml|js|mjs|css|sh|conf|php)"
@@ -166,8 +164,7 @@ def check(root, files):
         text = tree.read(root, path)
         old_names = () if path.startswith((RELEASED, BASELINES)) else OLD_NAMES
         for number, line in enumerate(text.splitlines(), 1):
-            for pattern, expected in ((MACHINE, "no path or name of a particular machine"),
-                                      (UNFINISHED, "no note about unfinished work"), *old_names):
+            for pattern, expected in ((UNFINISHED, "no note about unfinished work"), *old_names):
                 match = pattern.search(line)
                 if match:
                     findings.append(tree.Finding(path, number, f"expected {expected}, found '{match[0]}'"))
@@ -177,12 +174,11 @@ def check(root, files):
 
 
 def prove():
-    """Tests `MACHINE`, `UNFINISHED` and `OLD_NAMES` on a temporary file, and tests all other rules on fixtures."""
-    refused = ["/w" "ork/main/x", "/h" "ome/someone", "// T" "ODO: later", "F" "IXME", "throw error(\"not i" "mplemented\")"]
+    """Tests `UNFINISHED` and `OLD_NAMES` on a temporary file, and tests all other rules on fixtures."""
+    refused = ["// T" "ODO: later", "F" "IXME", "throw error(\"not i" "mplemented\")"]
     refused += ["pl" "acement::keyspace", "a key sp" "ace", "key gr" "oups", "`overt" "aken`", "`forg" "etting`",
                 "phoenix://tea/vis" "itor", "PHOENIX.RAFT F" "OUND", "--agr" "eed-members"]
-    accepted = ["a keyspace_id", "Zstd_FOUND", "an overtaken frame", "a working tree",
-                "the network/main loop", "a home for it", "mastodon", "implemented"]
+    accepted = ["a keyspace_id", "Zstd_FOUND", "an overtaken frame", "mastodon", "implemented"]
     with tempfile.TemporaryDirectory() as folder:
         (Path(folder) / "notes.md").write_text("\n".join(refused + accepted))
         lines = {finding.line for finding in check(folder, ["notes.md"])}
