@@ -103,7 +103,6 @@ class Connection:
 class Puts:
     rate: float
     latencies_us: list # sorted
-    client_cores: float # the client's CPU time divided by the elapsed time
 
 
 def drive(requests, connections):
@@ -112,7 +111,7 @@ def drive(requests, connections):
     with contextlib.ExitStack() as sockets, selectors.DefaultSelector() as selector:
         for connection in connections:
             selector.register(sockets.enter_context(connection.socket), selectors.EVENT_READ, connection)
-        began, cpu_before = time.monotonic(), time.process_time()
+        began = time.monotonic()
         for connection in connections:
             connection.send(requests)
         while len(latencies_us) < count:
@@ -122,7 +121,7 @@ def drive(requests, connections):
                 key.data.receive(latencies_us)
                 key.data.send(requests)
         seconds = time.monotonic() - began
-        return Puts(count / seconds, sorted(latencies_us), (time.process_time() - cpu_before) / seconds)
+        return Puts(count / seconds, sorted(latencies_us))
 
 
 def name_and_version():
@@ -133,7 +132,6 @@ class Etcd:
     """Three members with default settings. Clients talk only to the leader."""
 
     def __init__(self, cluster):
-        self.name = name_and_version()
         ports = free_ports(6)
         self.client_ports = ports[:3]
         urls = [f"http://{HOST}:{port}" for port in ports]

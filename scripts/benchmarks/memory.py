@@ -1,41 +1,15 @@
-"""The suite `memory`: the resident bytes for each key or element, in two linked phoenix-peers and in Valkey with one replica."""
+"""Fills servers with keys, and brings peers into the state in which their memory is measured."""
 
 import time
-from contextlib import contextmanager
 
-from benchmarks.programs import ProgramFailed, progress
-from benchmarks.resp import PEER, PeerPair, ValkeyPair
-from benchmarks.result import Measured, of_ratios
-from benchmarks.valkey import Valkey
-from peers.processes import Cluster, Failed, within
-from peers.resp import ReplyError, encode
+from benchmarks.programs import ProgramFailed
+from peers.processes import within
+from peers.resp import encode
 
 NUMBER = "#######" # stands for seven digits
-STRING = f"SET key:{NUMBER} value-of-{NUMBER}"
-MEMBER = f"SADD big mem:{NUMBER}"
-FIELD = f"HSET big mem:{NUMBER} value-of-{NUMBER}"
-ROWS = {"string of 16 B": STRING,
-        "counter": f"INCR key:{NUMBER}",
-        "string with a TTL": f"{STRING} EX 3600",
-        "session of 200 B": f"SET sess:{'f' * 25}{NUMBER} {'s' * 193}{NUMBER} EX 3600",
-        "hash of three": f"HSET key:{NUMBER} name n{NUMBER} city Oslo age 40",
-        "set of three": f"SADD key:{NUMBER} red green t{NUMBER}",
-        "member of a large set": MEMBER,
-        "field of a large hash": FIELD}
-FAILURES = (ProgramFailed, Failed, ReplyError, OSError, EOFError)
 
 
-@contextmanager
-def started_pair(program, valkey=None):
-    """Yields a cluster, and two peers in it; or Valkey and its replica, if `valkey` is given."""
-    with Cluster(program) as cluster:
-        pair = ValkeyPair(valkey, cluster.folder) if valkey else PeerPair(cluster)
-        cluster.others += [pair.server, pair.other] if valkey else []
-        pair.start()
-        yield cluster, pair
-
-
-def pour(server, command, numbers, after_chunk=lambda: None):
+def pour(server, command, numbers):
     """Sends the command for each number, 500 at a time, and waits until the second server has them all."""
     template = encode(command.split())
     with server.client(90) as client:
@@ -48,7 +22,6 @@ def pour(server, command, numbers, after_chunk=lambda: None):
                 if not replies or b"-" in replies:
                     raise ProgramFailed(f"{command}: expected success, found {replies[-200:]}")
                 left -= replies.count(b"\n")
-            after_chunk()
         if client("WAIT", 1, 60_000) < 1:
             raise ProgramFailed(f"{command}: expected the second server to acknowledge it within 60 s")
 
@@ -65,37 +38,3 @@ def compare(pair):
         return len(spent) > 2 and spent[-1] - spent[-3] < 5000
 
     within(120, have_finished, "the peers to stop hashing")
-
-
-def bytes_each(program, valkey, command, count):
-    with started_pair(program, valkey) as (_, pair):
-        servers = {"writer": pair.server, "follower": pair.other}
-        before = {name: server.memory_bytes() for name, server in servers.items()}
-        pour(pair.server, command, range(count))
-        if not valkey:
-            compare(pair)
-        return {name: max(server.memory_bytes() - before[name], 1) / count for name, server in servers.items()}
-
-
-def measure(_, given, find_programs):
-    valkey = Valkey(given.valkey)
-    program = find_programs() / PEER
-    count = 10_000 if given.quick else 1_000_000
-    measured = Measured(rounds=f"{given.repeat}, with {count:,} keys or elements",
-                        note="The growth of resident memory, including buffers for replication, after a comparison of the peers. "
-                             "Values are numbered texts; neither program compresses them in memory.")
-    for scene, command in ROWS.items():
-        if given.only and given.only not in scene:
-            continue
-        ours, theirs = [], []
-        try:
-            for number in range(given.repeat):
-                progress(f"{scene}: round {number + 1} of {given.repeat}")
-                ours.append(bytes_each(program, None, command, count))
-                theirs.append(bytes_each(program, valkey, command, count))
-            for name in ours[0]:
-                measured.results.append(of_ratios(f"{scene}: {name} / Valkey", [run[name] for run in ours], "bytes", valkey.name,
-                                                  [run[name] for run in theirs], scene=scene, label=name, aim="<= 1.5"))
-        except FAILURES as failure:
-            measured.failures.append(f"{scene}: {failure}")
-    return measured

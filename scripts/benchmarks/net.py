@@ -1,5 +1,5 @@
-"""Runs the suites `net` and `net-techniques`. net_scenes.py lists the scenes, and the programs that are
-compared in each of them. Every round runs these programs once."""
+"""Runs the suite `net`. net_scenes.py lists the scenes, and the programs that are compared in each of them.
+Every round runs these programs once."""
 
 import os
 import re
@@ -10,24 +10,22 @@ import time
 from dataclasses import replace
 from operator import sub
 from pathlib import Path
-from statistics import mean, median
+from statistics import mean
 
-from benchmarks.against import Step
-from benchmarks.net_scenes import net_scenes, technique_scenes
-from benchmarks.programs import ProgramFailed, Programs, measure_lines, progress
+from benchmarks.net_scenes import net_scenes
+from benchmarks.programs import ProgramFailed, Programs, progress
 from benchmarks.result import Measured, of_ratios, of_values
 
 # The target of each result. It applies to the ratio, or to the value if there is no rival.
 AIMS = {
     "ping-pong, one core: uring driver / C uring loop": ">= 0.98",
     "ping-pong, one core: uring driver / C uring loop, CPU": "<= 1.05",
-    "ping-pong, one core: uring driver / C uring loop, plain send": ">= 1.1",
     "ping-pong, one core: Asio driver / bare Asio": ">= 1.0",
     "ping-pong, two cores: Asio driver / bare Asio": ">= 0.95",
-    "50 x 1, one core: uring driver / best C loop": ">= 0.9",
-    "50 x 32, one core: uring driver / best C loop": ">= 0.95",
-    "50 x 1, two cores: uring driver / best C loop": ">= 0.9",
-    "50 x 32, two cores: uring driver / best C loop": ">= 0.95",
+    "50 x 1, one core: uring driver / C uring loop": ">= 0.9",
+    "50 x 32, one core: uring driver / C uring loop": ">= 0.95",
+    "50 x 1, two cores: uring driver / C uring loop": ">= 0.9",
+    "50 x 32, two cores: uring driver / C uring loop": ">= 0.95",
     "50 x 1, one core: uring driver / bare Asio": ">= 1.2",
     "50 x 32, one core: uring driver / bare Asio": ">= 1.2",
     "50 x 1, two cores: uring driver / bare Asio": ">= 0.95",
@@ -36,12 +34,9 @@ AIMS = {
     "50 x 32, one core: Asio driver / bare Asio": ">= 0.95",
     "50 x 1, two cores: Asio driver / bare Asio": ">= 0.95",
     "50 x 32, two cores: Asio driver / bare Asio": ">= 0.95",
-    "5,000 connections, 100 busy: uring driver / best C loop": ">= 0.9",
+    "5,000 connections, 100 busy: uring driver / C uring loop": ">= 0.9",
     "5,000 connections, 100 busy: uring driver, memory per connection": "< 4096",
     "5,000 connections, 100 busy: Asio driver, memory per connection": "< 4096",
-    "stream, one core: uring driver / blocking socket": ">= 0.9",
-    "stream, two cores: uring driver / blocking socket": ">= 0.95",
-    "stream, two cores: uring driver, polls for 100 us / blocking socket": ">= 1.3",
     "spawn and complete": "<= 25",
     "await a child": "<= 15",
     "post, same thread": "<= 15",
@@ -53,8 +48,7 @@ def aim_of(name):
     return ALLOCATIONS_AIM if name.endswith("allocations") else AIMS.get(name, "")
 
 
-SUITES = {"net": (net_scenes, ("phoenix_bench_micro", "phoenix_bench_steps")), "net-techniques": (technique_scenes, ())}
-
+WITHOUT_RIVALS = ("phoenix_bench_micro", "phoenix_bench_steps")
 DISTURBED_CORES = 0.1 # a run is disturbed if other programs use more cores than this
 
 
@@ -75,9 +69,7 @@ def built_without_uring(folder):
 def without_uring(scene, left_out):
     """Returns the scene without contestants that need io_uring, and adds their names to `left_out`."""
     left_out += [one.name for one in scene.contestants if needs_uring(one) and one.name not in left_out]
-    return replace(scene, contestants=tuple(one for one in scene.contestants if not needs_uring(one)),
-                   comparisons=tuple(one for one in scene.comparisons
-                                     if not any(map(needs_uring, (one.ours, *one.rivals)))))
+    return replace(scene, comparisons=tuple(pair for pair in scene.comparisons if not any(map(needs_uring, pair))))
 
 
 def busy_seconds():
@@ -128,13 +120,10 @@ class Runner(Programs):
                 server.communicate()
 
 
-def compare(scene, comparison, runs, key, unit, suffix):
-    ours = runs[comparison.ours]
-    rival = max(comparison.rivals, key=lambda one: median(run["rate"] for run in runs[one]))
-    shown = comparison.title if comparison.title == rival.name else f"{comparison.title} ({rival.name})"
-    name = f"{scene.name}: {comparison.ours.name} / {comparison.title}{suffix}"
-    return of_ratios(name, [run[key] for run in ours], unit, shown, [run[key] for run in runs[rival]],
-                     scene=scene.name, label=comparison.ours.name + suffix, aim=aim_of(name))
+def compare(scene, ours, rival, runs, key, unit, suffix):
+    name = f"{scene.name}: {ours.name} / {rival.name}{suffix}"
+    return of_ratios(name, [run[key] for run in runs[ours]], unit, rival.name, [run[key] for run in runs[rival]],
+                     scene=scene.name, label=ours.name + suffix, aim=aim_of(name))
 
 
 def measure_scene(scene, runner, repeat, failures):
@@ -152,11 +141,11 @@ def measure_scene(scene, runner, repeat, failures):
                 failures.append(str(failure))
                 broken.add(contestant)
     results = []
-    for comparison in scene.comparisons:
-        if broken & {comparison.ours, *comparison.rivals}:
+    for ours, rival in scene.comparisons:
+        if broken & {ours, rival}:
             continue
-        results.append(compare(scene, comparison, runs, "rate", "messages/s", ""))
-        results.append(compare(scene, comparison, runs, "cpu_ns_per_message", "ns/message", ", CPU"))
+        results.append(compare(scene, ours, rival, runs, "rate", "messages/s", ""))
+        results.append(compare(scene, ours, rival, runs, "cpu_ns_per_message", "ns/message", ", CPU"))
     for contestant in scene.contestants if scene.memory else ():
         if contestant not in broken:
             values = [run["rss_bytes_per_connection"] for run in runs[contestant]]
@@ -166,13 +155,25 @@ def measure_scene(scene, runner, repeat, failures):
     return results
 
 
-def measure(suite, given, find_programs):
-    make_scenes, names = SUITES[suite]
-    scenes = [scene for scene in make_scenes() if not given.only or given.only in scene.name]
-    programs = [name for name in names if not given.only or given.only in name]
+def measure_alone(program, runner, repeat, failures):
+    """Returns a result for each line that a program without a rival prints."""
+    values = {}
+    try:
+        for number in range(repeat):
+            progress(f"{program}: round {number + 1} of {repeat}")
+            for line in runner.lines(program):
+                values.setdefault((line["name"], line["unit"]), []).append(line["value"])
+    except ProgramFailed as failure:
+        failures.append(str(failure))
+    return [of_values(name, found, unit, scene=program, label=name, aim=aim_of(name)) for (name, unit), found in values.items()]
+
+
+def measure(given, find_programs):
+    scenes = [scene for scene in net_scenes() if not given.only or given.only in scene.name]
+    programs = [name for name in WITHOUT_RIVALS if not given.only or given.only in name]
     if not scenes and not programs:
-        known = "; ".join([scene.name for scene in make_scenes()] + list(names))
-        sys.exit(f"no scene of {suite} has '{given.only}' in its name; expected one of: {known}")
+        known = "; ".join([*(scene.name for scene in net_scenes()), *WITHOUT_RIVALS])
+        sys.exit(f"no scene of net has '{given.only}' in its name; expected one of: {known}")
     folder = find_programs()
     measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s")
     runner = Runner(folder, given.seconds, 9 if given.patient else 0)
@@ -184,33 +185,8 @@ def measure(suite, given, find_programs):
             continue
         measured.results += measure_scene(scene, runner, given.repeat, measured.failures)
     for program in programs:
-        for (name, unit, _), lines in measure_lines(runner, program, given.repeat, measured).items():
-            measured.results.append(of_values(name, [line["value"] for line in lines], unit, scene=program, label=name,
-                                              aim=aim_of(name)))
+        measured.results += measure_alone(program, runner, given.repeat, measured.failures)
     if runner.disturbance:
         measured.note = (f"Other work on the machine: {mean(runner.disturbance):.2f} cores on average, at most "
                          f"{max(runner.disturbance):.2f}.")
     return measured
-
-
-def play_ours(contestant, scene, given, folder):
-    """Returns the measurements of one run of a Phoenix contestant."""
-    line = Runner(folder, given.seconds, 9 if given.patient else 0).play(contestant, scene)
-    found = {(scene.name, contestant.name, "messages/s"): line["rate"],
-             (scene.name, f"{contestant.name}, CPU", "ns/message"): line["cpu_ns_per_message"]}
-    if scene.memory:
-        found[scene.name, f"{contestant.name}, memory per connection", "bytes"] = line["rss_bytes_per_connection"]
-    return found
-
-
-def play_alone(program, folder):
-    return {(program, line["name"], line["unit"]): line["value"] for line in Programs(folder, 60).lines(program)}
-
-
-def steps(given):
-    made = [Step(f"{scene.name}, {ours.name}", ours.program,
-                 lambda folder, _, ours=ours, scene=scene: play_ours(ours, scene, given, folder))
-            for scene in net_scenes() for ours in scene.contestants
-            if ours.program == "phoenix_bench_net" and (scene.arrangement != "two cores" or len(os.sched_getaffinity(0)) > 1)]
-    made += [Step(name, name, lambda folder, _, name=name: play_alone(name, folder)) for name in SUITES["net"][1]]
-    return [step for step in made if not given.only or given.only in step.name]

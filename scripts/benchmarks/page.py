@@ -13,13 +13,13 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks import etcd, raft
-from benchmarks.memory import FAILURES
-from benchmarks.programs import progress
+from benchmarks.programs import ProgramFailed, progress
 from benchmarks.report import machine
 from benchmarks.resp import PEER, output_of
 from benchmarks.selection import MEMORY_COURSE, OURS, PARTS, PROGRAMS, Setup
 from benchmarks.valkey import Redis, Valkey
-from peers.processes import ROOT
+from peers.processes import ROOT, Failed
+from peers.resp import ReplyError
 
 PAGES = ("README.md", "docs/reference/performance.md")
 RESULTS = "docs/reference/performance.json"
@@ -140,7 +140,7 @@ def measure(given, find_programs, file):
             results["parts"][part] = rows
             progress("")
             print(f"{part}, in {time.monotonic() - begun:.0f} s\n\n{table(rows)}", flush=True)
-        except (*FAILURES, subprocess.SubprocessError) as failure:
+        except (ProgramFailed, Failed, ReplyError, OSError, EOFError, subprocess.SubprocessError) as failure:
             print(f"FAILED: {part}: {failure}", file=sys.stderr)
         save(results, file)
 

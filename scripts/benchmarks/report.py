@@ -4,8 +4,6 @@ import os
 import platform
 from pathlib import Path
 
-from benchmarks.net_scenes import TECHNIQUES
-
 
 def machine():
     model = "unknown CPU"
@@ -51,27 +49,3 @@ def print_results(results, markdown):
                      "" if result.ratio is None else f"{result.ratio:.3f}", percent(result.spread), result.aim,
                      result.scene])
     print_table(head, [row[:-1] for row in rows], markdown)
-
-
-def print_techniques(results, markdown):
-    """Prints a row for each technique and a column for each scene. Each cell shows the rate, the CPU time per message,
-    and that time relative to the first technique's. The comparison uses CPU times because they are less sensitive than
-    rates to other work on the machine."""
-    scenes = list(dict.fromkeys(result.scene for result in results))
-    by_name = {result.name: result for result in results}
-    best = TECHNIQUES[0].name
-    rows = []
-    for technique_ in TECHNIQUES:
-        row = [technique_.name]
-        for scene in scenes:
-            is_best = technique_.name == best
-            name = f"{scene}: {(TECHNIQUES[1] if is_best else technique_).name} / {best}"
-            rate, cpu = by_name.get(name), by_name.get(f"{name}, CPU")
-            if rate is None:
-                row.append("-")
-            elif is_best:
-                row.append(f"{number(rate.rival_value)}/s, {number(cpu.rival_value)} ns")
-            else:
-                row.append(f"{number(rate.value)}/s, {number(cpu.value)} ns: x {cpu.ratio:.2f} ({percent(cpu.spread)})")
-        rows.append(row)
-    print_table(["technique", *scenes], rows, markdown)

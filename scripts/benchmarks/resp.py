@@ -1,62 +1,39 @@
-"""The suite `resp`: two linked phoenix-peers against Valkey with one replica.
+"""Two linked phoenix-peers, a Valkey or Redis server with one replica, and the requests that both get.
 
-The measured server runs on one core; the clients, the other peer and the replica run on another. phoenix-peer and Valkey
-take turns several times within a measurement, so that a change in the speed of the machine affects both alike.
-SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields.
-"limiter" is a rate limiter's script on one of 100,000 ordinary keys. PUBLISH has one subscriber: at the measured server for
-"publish-local", and at the other peer or the replica for "publish-remote".
+The measured server runs on one core; the clients, the other peer and the replica run on another. The contestants take
+turns several times within a measurement, so that a change in the speed of the machine affects all alike.
+SET, GET and INCR choose among 100,000 keys. SADD uses one key, and chooses among 100,000 elements.
 
-valkey-benchmark repeats one value, which the peers' link could compress, so phoenix-bench sends SET, HSET and PUBLISH instead.
-The scene "default list" runs valkey-benchmark without options: each command uses a single key and a single value."""
+valkey-benchmark repeats one value, which the peers' link could compress, so phoenix-bench sends the SETs instead."""
 
 import json
 import os
 import re
 import subprocess
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.against import BENCHMARKS, DEFAULT_BUILD, Step, in_one_call
-from benchmarks.programs import ProgramFailed, progress
-from benchmarks.result import Measured, of_ratios
-from benchmarks.valkey import Valkey
-from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
+from benchmarks.programs import ProgramFailed
+from peers.processes import HOST, Process, free_ports, within
 
-WRITES = ("set", "incr", "sadd", "hset")
-PUBLISHES = ("publish-local", "publish-remote")
-OTHERS = ("limiter", *PUBLISHES)
-# The tests that valkey-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
-DEFAULT_LIST = ("ping_inline", "ping_mbulk", "set", "get", "incr", "sadd", "hset", "mset")
 KEYS = 100_000
 CONNECTIONS = 50
 VALUE_BYTES = 64
-WITH_VALUES = {"set": "SET key:__rand_int__ __data__", "hset": "HSET myhash element:__rand_int__ __data__",
-               **dict.fromkeys(PUBLISHES, "PUBLISH news __data__")}
-# Calls the same commands as the script of rate-limiter-flexible.
-LIMITER = """redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
-return {redis.call('INCRBY', KEYS[1], ARGV[1]), redis.call('PTTL', KEYS[1])}"""
 
 
 @dataclass(frozen=True)
 class Scene:
-    name: str
-    commands: tuple
     pipeline: int
     requests: int # in a run, which takes about a second
-    quick_requests: int
 
 
-ONE_BY_ONE = Scene("-P 1", WRITES + OTHERS, 1, 60_000, 10_000)
-PIPELINED = Scene("-P 32", WRITES + OTHERS, 32, 640_000, 64_000)
-DEFAULT = Scene("default list", DEFAULT_LIST, 1, 30_000, 5_000)
+ONE_BY_ONE = Scene(1, 60_000)
+PIPELINED = Scene(32, 640_000)
 
-RATE = ("", "requests/s")
-SERVER_TIME = (", CPU per request", "us")
-FOLLOWER_TIME = (", CPU of the follower per request", "us")
-SENT = (", sent per write", "bytes")
+RATE = "requests per second"
+CPU_TIME = "microseconds of both servers per request"
+SENT = "bytes sent to the second server per request"
 PEER = "../../examples/peer/phoenix-peer" # relative to the folder tests/bench of a build
 LOADER = "../../examples/tools/bench/phoenix-bench"
 
@@ -81,8 +58,9 @@ def output_of(command):
     return done.stdout
 
 
-def write_random_values(loader, port, request, *options):
-    """Runs phoenix-bench, whose command line starts with the words `loader`. Returns the requests per second."""
+def write_random_values(loader, port, *options):
+    """Sends SETs with phoenix-bench, whose command line starts with the words `loader`. Returns the requests per second."""
+    request = "SET key:__rand_int__ __data__"
     output = output_of([*loader, "-c", HOST, "-p", port, "resp", "--command", request, "-O", 0, "--json", *options])
     return json.loads(output)["totals"]["messages_per_s"]
 
@@ -90,29 +68,6 @@ def write_random_values(loader, port, request, *options):
 def commands_processed(server):
     with server.client() as client:
         return int(re.search(r"total_commands_processed:(\d+)", client("INFO", "stats"))[1])
-
-
-@contextmanager
-def subscriber(server, publisher):
-    """Receives the channel "news" at `server`. At the end, waits for a last message through `publisher`."""
-    last = b"the last message"
-
-    def drain(connection):
-        os.sched_setaffinity(0, {OTHER_CPU}) # of this thread only
-        tail = b""
-        while last not in tail:
-            data = connection.recv(1 << 16)
-            if not data:
-                raise ProgramFailed(f"{server.name} disconnected the subscriber")
-            tail = (tail + data)[-2 * len(last):]
-
-    with server.client() as client, ThreadPoolExecutor(1) as pool:
-        client("SUBSCRIBE", "news")
-        drained = pool.submit(drain, client.socket)
-        yield
-        with publisher.client() as sender:
-            sender("PUBLISH", "news", last)
-        drained.result()
 
 
 @dataclass(frozen=True)
@@ -123,18 +78,14 @@ class Load:
 
     def send(self, server, scene, command, requests):
         """Returns the number of requests sent, and their rate. phoenix-bench runs for a time, so its number differs from `requests`."""
-        if scene is not DEFAULT and command in WITH_VALUES:
+        if command == "set":
             before = commands_processed(server)
-            rate = write_random_values(pinned(OTHER_CPU, [self.phoenix_bench]), server.port, WITH_VALUES[command], "-n", KEYS,
+            rate = write_random_values(pinned(OTHER_CPU, [self.phoenix_bench]), server.port, "-n", KEYS,
                                        "-l", VALUE_BYTES, "-P", CONNECTIONS, "--pipeline", scene.pipeline,
                                        "-t", requests / scene.requests)
             return commands_processed(server) - before, rate
-        options = () if scene is DEFAULT else ("-r", KEYS, "-c", CONNECTIONS, "-P", scene.pipeline)
-        test = ("-t", command)
-        if command == "limiter":
-            with server.client() as client:
-                test = ("EVALSHA", client("SCRIPT", "LOAD", LIMITER), 1, "hits:__rand_int__", 1, 3600)
-        output = output_of(pinned(OTHER_CPU, [self.valkey_benchmark, "-p", server.port, "-n", requests, *options, "--csv", *test]))
+        options = ("-r", KEYS, "-c", CONNECTIONS, "-P", scene.pipeline, "-t", command)
+        output = output_of(pinned(OTHER_CPU, [self.valkey_benchmark, "-p", server.port, "-n", requests, "--csv", *options]))
         found = re.search(r'^"[^"]*","([\d.]+)"', output, re.MULTILINE)
         if not found:
             raise ProgramFailed(f"valkey-benchmark: expected the rate of {command}, found: {output.strip()[-300:]}")
@@ -201,9 +152,9 @@ class PeerPair:
         return sum(link["sent_bytes"] for link in self.server.status()["links"])
 
 
-def cpu_seconds(process):
-    """Returns the CPU time of a process and its io_uring threads. The clock ID is as in clock_getcpuclockid()."""
-    return time.clock_gettime(~process.pid << 3 | 2)
+def cpu_us(servers):
+    """Returns the CPU time of the servers and their io_uring threads. The clock ID is as in clock_getcpuclockid()."""
+    return 1e6 * sum(time.clock_gettime(~server.process.pid << 3 | 2) for server in servers)
 
 
 class Run:
@@ -218,13 +169,10 @@ class Run:
         self.requests, self.seconds = 0, 0.0
 
     def totals(self):
-        return {SERVER_TIME: cpu_seconds(self.pair.server.process) * 1e6, FOLLOWER_TIME: cpu_seconds(self.pair.other.process) * 1e6,
-                SENT: self.pair.sent_bytes()}
+        return {CPU_TIME: cpu_us((self.pair.server, self.pair.other)), SENT: self.pair.sent_bytes()}
 
     def send(self, load, requests):
-        subscribed = dict(zip(PUBLISHES, (self.pair.server, self.pair.other))).get(self.command)
-        with subscriber(subscribed, self.pair.server) if subscribed else nullcontext():
-            requests, rate = load.send(self.pair.server, self.scene, self.command, requests)
+        requests, rate = load.send(self.pair.server, self.scene, self.command, requests)
         with self.pair.server.client() as client:
             # WAIT covers only writes on its own connection, so write something first. It is acknowledged after all earlier writes.
             client("SET", "last", "")
@@ -236,16 +184,7 @@ class Run:
     def results(self):
         """Returns the value of each measure: the rate, and the growth of each total per request."""
         found = {measure: (total - self.before[measure]) / self.requests for measure, total in self.totals().items()}
-        return {RATE: self.requests / self.seconds, **({} if self.scene is DEFAULT else found)}
-
-
-def chosen(given, scenes):
-    return [(scene, command) for scene in scenes for command in scene.commands
-            if not given.only or given.only in f"{command}, {scene.name}"]
-
-
-def requests_of(given, scene):
-    return scene.quick_requests if given.quick else scene.requests
+        return {RATE: self.requests / self.seconds, **found}
 
 
 def play_in_turns(load, pairs, scene, command, requests, slices, fill=None):
@@ -256,68 +195,3 @@ def play_in_turns(load, pairs, scene, command, requests, slices, fill=None):
         for run in runs if number % 2 == 0 else runs[::-1]:
             run.send(load, requests // slices)
     return [run.results() for run in runs]
-
-
-def compare_builds(load, folders, scene, command, requests):
-    try:
-        with ExitStack() as clusters:
-            pairs = [PeerPair(clusters.enter_context(Cluster(folder / PEER))) for folder in folders]
-            results = play_in_turns(load, pairs, scene, command, requests, 2 * (requests // scene.quick_requests))
-    except (Failed, OSError) as failure:
-        raise ProgramFailed(str(failure)) from None
-    return [{(scene.name, command + label, unit): value for (label, unit), value in each.items()} for each in results]
-
-
-def steps(given):
-    load = Load(Valkey(given.valkey).benchmark, Path(given.build_dir or DEFAULT_BUILD) / BENCHMARKS / LOADER)
-    return [Step(f"{command}, {scene.name}", PEER,
-                 lambda folders, _, scene=scene, command=command: compare_builds(load, folders, scene, command, requests_of(given, scene)),
-                 in_one_call)
-            for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED))]
-
-
-def aim_of(scene, command, measure):
-    if command in OTHERS:
-        return "<= 1.0" if measure == SERVER_TIME else ""
-    if measure == SENT:
-        return "<= 1.0"
-    if scene is PIPELINED:
-        return {RATE: ">= 0.9" if command == "sadd" else ">= 1.1", SERVER_TIME: "<= 0.75"}.get(measure, "")
-    return ">= 1.0" if measure == RATE else ""
-
-
-def compared(scene, command, rounds, rival):
-    """Returns a result for each measure. `rounds` has the results of both pairs for each round."""
-    for measure in rounds[0][0]:
-        label, unit = command + measure[0], measure[1]
-        ours, theirs = ([each[measure] for each in pair] for pair in zip(*rounds))
-        yield of_ratios(f"{scene.name}: {command} / Valkey{measure[0]}", ours, unit, rival, theirs,
-                        scene=scene.name, label=label, aim=aim_of(scene, command, measure))
-
-
-def measure(_, given, find_programs):
-    valkey = Valkey(given.valkey)
-    folder = find_programs((PEER, LOADER))
-    load = Load(valkey.benchmark, folder / LOADER)
-    measured = Measured(rounds=f"{given.repeat}, with {KEYS:,} keys, elements or fields, and {CONNECTIONS} connections",
-                        note="The measured server has one core, and all other processes share another. "
-                             "-P is the number of commands in flight on each connection. Nothing is written to disk.\n"
-                             f"SET, HSET and PUBLISH send {VALUE_BYTES} new random bytes. Keys, fields and elements are numbered names. "
-                             "The default list repeats one key and one value.")
-    found = {}
-    try:
-        with Cluster(folder / PEER) as cluster:
-            pairs = [PeerPair(cluster), ValkeyPair(valkey, cluster.folder)]
-            cluster.others += [pairs[1].server, pairs[1].other]
-            for pair in pairs:
-                pair.start()
-            for number in range(given.repeat):
-                for scene, command in chosen(given, (ONE_BY_ONE, PIPELINED, DEFAULT)):
-                    progress(f"{command}, {scene.name}: round {number + 1} of {given.repeat}")
-                    # Each slice starts the clients anew, so many short slices would mostly measure new connections.
-                    results = play_in_turns(load, pairs, scene, command, requests_of(given, scene), 1 if given.quick else 4)
-                    found.setdefault((scene, command), []).append(results)
-    except (ProgramFailed, Failed, OSError) as failure:
-        measured.failures.append(str(failure))
-    measured.results = [result for (scene, command), rounds in found.items() for result in compared(scene, command, rounds, valkey.name)]
-    return measured

@@ -1,4 +1,4 @@
-"""The results of a suite: medians over all rounds, their spread, and ratios to a rival."""
+"""The results of the suite `net`: medians over all rounds, their spread, and ratios to a rival."""
 
 from dataclasses import dataclass, field
 from statistics import median
@@ -13,7 +13,7 @@ class Result:
     rival_value: float | None = None
     ratio: float | None = None
     spread: float | None = None
-    scene: str = "" # the measured situation, such as "1 Gbit/s"; a heading in the report
+    scene: str = "" # the measured situation, such as "stream, one core"; a heading in the report
     label: str = "" # the name without the scene and the rival
     aim: str = "" # the target, such as ">= 0.9"; applies to the ratio, or to the value if there is no rival
 
@@ -24,7 +24,7 @@ class Result:
 
 @dataclass
 class Measured:
-    """The outcome of a suite."""
+    """The outcome of the suite."""
     results: list = field(default_factory=list)
     failures: list = field(default_factory=list) # messages about programs that failed
     left_out: list = field(default_factory=list) # names of programs that this build lacks

@@ -1,4 +1,4 @@
-"""The scenes of `scripts/bench report`. Most of them are borrowed from the suites.
+"""The scenes of `scripts/bench report`.
 
 Each part is a generator that yields (row, unit, contestant, value) in each round. A rival has the name of its program,
 without the version."""
@@ -12,6 +12,7 @@ from pathlib import Path
 from benchmarks import durable, memory, placed, raft, resp
 from benchmarks.etcd import Etcd
 from benchmarks.programs import ProgramFailed, Programs
+from benchmarks.resp import cpu_us
 from peers.processes import Cluster
 from peers.resp import encode
 
@@ -42,8 +43,8 @@ def rotated(contestants, number):
     return items[number % len(items):] + items[:number % len(items)]
 
 
-def cpu_us(servers):
-    return 1e6 * sum(resp.cpu_seconds(each.process) for each in servers)
+def counted(number, noun):
+    return f"{number} {noun}{'s' if number > 1 else ''}"
 
 
 def run_embedded(setup, measure, scenes):
@@ -97,7 +98,7 @@ def requests(setup):
                 results = resp.play_in_turns(load, order, scene, command, setup.scaled(scene.requests), 2,
                                              fill_for_get if command == "get" else None)
                 for name, found in zip(names, results):
-                    yield f"{row}: CPU time", "µs", name, found[resp.SERVER_TIME] + found[resp.FOLLOWER_TIME]
+                    yield f"{row}: CPU time", "µs", name, found[resp.CPU_TIME]
                     if row == "SET":
                         yield f"{row}: rate", "/s", name, found[resp.RATE]
                     if scene is resp.PIPELINED and command != "get":
@@ -157,14 +158,14 @@ def placed_keys(setup):
         peers = {"3 peers": placed.start_peers(small, 3), "6 peers": placed.start_peers(large, 6)}
         groups = {**peers, **{name: placed.start_valkey(small, rival) for name, rival in setup.rivals.items()}}
         for servers in groups.values():
-            placed.cpu_per_request(loader, servers, "SET", 50, 2 * setup.scale) # creates the keys
+            placed.cpu_per_write(loader, servers, 50, 2 * setup.scale) # creates the keys
         for number in range(setup.rounds):
             for connections in (50, 1):
-                found = {name: placed.cpu_per_request(loader, servers, "SET", connections, setup.scale)
+                found = {name: placed.cpu_per_write(loader, servers, connections, setup.scale)
                          for name, servers in rotated(groups, number)}
                 for size in peers:
                     for name in (OURS, *setup.rivals):
-                        yield f"{size}, {raft.counted(connections, 'client')}: CPU time", "µs", name, found[size if name == OURS else name]
+                        yield f"{size}, {counted(connections, 'client')}: CPU time", "µs", name, found[size if name == OURS else name]
 
 
 def durable_writes(setup):
@@ -173,15 +174,15 @@ def durable_writes(setup):
         for number in range(setup.rounds):
             for clients, count in durable.CLIENTS.items():
                 for name, server in rotated(servers, number):
-                    rate, _ = durable.writes(setup.rivals["Valkey"], server, clients, setup.scaled(count))
-                    yield f"{raft.counted(clients, 'client')}: rate", "/s", name, rate
+                    rate = durable.writes(setup.rivals["Valkey"], server, clients, setup.scaled(count))
+                    yield f"{counted(clients, 'client')}: rate", "/s", name, rate
 
 
 def raft_writes(setup):
     keys = setup.scaled(raft.KEYS)
     scenes = {"1 in flight": (1, 1, 1500), "256 in flight": (256, 8, 20_000)} # with the connections and the writes
     with setup.cluster() as cluster:
-        groups = {OURS: raft.Peers(cluster, None), "etcd": Etcd(cluster)}
+        groups = {OURS: raft.Peers(cluster), "etcd": Etcd(cluster)}
         processes = {OURS: cluster.peers, "etcd": cluster.others}
         for group in groups.values():
             group.put(map(raft.entry, range(keys)), clients=1024, connections=4)

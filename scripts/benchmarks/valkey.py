@@ -19,7 +19,7 @@ def install(name, version):
     server = prefix / "bin" / program
     if not server.exists():
         if shutil.which("micromamba") is None:
-            sys.exit(f"this suite needs {name.title()}: pass --{name} PATH/{program}, or install micromamba, which then fetches {version}")
+            sys.exit(f"the report needs {name.title()}: pass --{name} PATH/{program}, or install micromamba, which then fetches {version}")
         progress(f"installing {name.title()} {version} in {prefix}")
         done = subprocess.run(["micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", f"{program}={version}"],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

@@ -2,7 +2,7 @@
  * the measured period, the clocks and the report. A contestant adds only its loop:
  *
  *     static void contest(struct bench_run* run, const void* settings) {
- *         bench_connect(run, ends, nonblocking);  // or open your own sockets
+ *         bench_connect(run, ends, nonblocking);
  *         bench_start(run);
  *         // a server: answer with bench_answer(run, NULL, ...) until all connections are closed
  *         // a client: send the output of bench_fill(); answer with bench_answer(run, &state, ...)
@@ -27,7 +27,6 @@ enum {
     /* Maximum number of bytes in flight on one connection. The stream scenario has no such limit. */
     bench_window_bytes = bench_message_bytes * bench_in_flight_max,
     bench_stream_bytes = 64 * 1024,
-    bench_histogram_slots = 64 * 59,
 };
 
 enum bench_scenario { bench_pingpong, bench_connections, bench_idle, bench_stream };
@@ -51,8 +50,8 @@ struct bench_options {
 struct bench_state {
     uint64_t sent;           /* messages */
     uint64_t received_bytes; /* of replies or of the stream */
-    uint64_t probe;          /* number of the message that is being timed */
-    uint64_t probe_sent_ns;  /* 0: no message is being timed */
+    uint64_t probe;          /* number of the message at whose reply the clock is read */
+    bool has_probe;
 };
 
 /* One end of the connections, server or client. */
@@ -68,15 +67,12 @@ struct bench_run {
     int phase;
     int server_pid; /* 0: unknown, or this process */
     uint64_t checksum;
-    uint64_t now_ns; /* time at which the last timed message was answered */
     uint64_t phase_end_ns;
     uint64_t begun_ns, ended_ns;
     uint64_t begun_messages, ended_messages;
     uint64_t begun_cpu_ns, ended_cpu_ns;
     uint64_t begun_server_cpu_ns, ended_server_cpu_ns;
     uint64_t begun_server_memory, ended_server_memory;
-    uint64_t samples;
-    uint32_t histogram[bench_histogram_slots];
 };
 
 /* Reads one option of the contestant into its settings. Returns false if the name or the value is invalid. */
@@ -93,9 +89,6 @@ int bench_main(int argc, char** argv, bench_option_handler handler, void* settin
 /* Opens all connections and stores their descriptors in `ends`. `nonblocking` sets O_NONBLOCK once they are open. */
 void bench_connect(struct bench_run* run, int* ends, bool nonblocking);
 
-/* Waits for the server and returns its port, for clients that open their own sockets. */
-int bench_port(struct bench_run* run);
-
 /* Returns true if connection `index` carries messages. The `busy` connections that do so are evenly spaced. */
 bool bench_is_busy(const struct bench_run* run, int index);
 
@@ -107,7 +100,7 @@ void bench_start(struct bench_run* run);
 size_t bench_take(struct bench_run* run, struct bench_state* state, const char* data, size_t bytes);
 
 /* Writes `count` numbered messages and returns their length in bytes. */
-size_t bench_fill(struct bench_run* run, struct bench_state* state, char* out, size_t count);
+size_t bench_fill(struct bench_state* state, char* out, size_t count);
 
 /* Writes the answer to `data` into `out`, and returns its length. A server passes a null `state` and echoes the data.
  * A client checks the received messages, and writes one new message for each. `out` may equal `data`. */

@@ -54,8 +54,7 @@ uint64_t bench_memory_bytes(int pid) {
 
 void bench_start(struct bench_run* run) {
     run->phase = phase_warm_up;
-    run->now_ns = clock_ns(CLOCK_MONOTONIC);
-    run->phase_end_ns = run->now_ns + (uint64_t)(run->options.warm_up_seconds * 1e9);
+    run->phase_end_ns = clock_ns(CLOCK_MONOTONIC) + (uint64_t)(run->options.warm_up_seconds * 1e9);
 }
 
 static void next_phase(struct bench_run* run, uint64_t now_ns) {
@@ -86,38 +85,9 @@ static inline void tick(struct bench_run* run, uint64_t now_ns) {
     }
 }
 
-/* Returns the histogram's slot for a value. Each power of two has 64 slots, so a percentile is at most 1.6 % off. */
-static size_t slot_of(uint64_t value) {
-    if (value < 64) {
-        return (size_t)value;
-    }
-    const unsigned shift = 57 - (unsigned)__builtin_clzll(value);
-    return (size_t)(shift + 1) * 64 + (size_t)((value >> shift) & 63);
-}
-
-static double value_of(size_t slot) {
-    return slot < 64 ? (double)slot : (double)((UINT64_C(64) + slot % 64) << (slot / 64 - 1));
-}
-
-static double percentile(const struct bench_run* run, double fraction) {
-    uint64_t left = (uint64_t)((double)run->samples * fraction);
-    for (size_t i = 0; i < bench_histogram_slots; ++i) {
-        if (run->histogram[i] > left) {
-            return value_of(i);
-        }
-        left -= run->histogram[i];
-    }
-    return 0;
-}
-
 static void on_probe(struct bench_run* run, struct bench_state* state) {
-    run->now_ns = clock_ns(CLOCK_MONOTONIC); /* also the start time of the next probe */
-    if (run->phase == phase_counted) {
-        ++run->histogram[slot_of(run->now_ns - state->probe_sent_ns)];
-        ++run->samples;
-    }
-    state->probe_sent_ns = 0;
-    tick(run, run->now_ns);
+    state->has_probe = false;
+    tick(run, clock_ns(CLOCK_MONOTONIC));
 }
 
 /* --- messages --- */
@@ -167,15 +137,15 @@ size_t bench_take(struct bench_run* run, struct bench_state* state, const char* 
     }
     const uint64_t after = state->received_bytes / bench_message_bytes;
     run->messages += after - before;
-    if (state->probe_sent_ns != 0 && after > state->probe) {
+    if (state->has_probe && after > state->probe) {
         on_probe(run, state);
     }
     return (size_t)(after - before);
 }
 
-size_t bench_fill(struct bench_run* run, struct bench_state* state, char* out, size_t count) {
-    if (state->probe_sent_ns == 0 && count > 0) {
-        state->probe_sent_ns = run->now_ns;
+size_t bench_fill(struct bench_state* state, char* out, size_t count) {
+    if (!state->has_probe && count > 0) {
+        state->has_probe = true;
         state->probe = state->sent;
     }
     for (size_t i = 0; i < count; ++i) {
@@ -189,7 +159,7 @@ size_t bench_fill(struct bench_run* run, struct bench_state* state, char* out, s
 size_t bench_answer(struct bench_run* run, struct bench_state* state, const char* data, size_t bytes,
                     char* out) {
     if (state) {
-        return bench_fill(run, state, out, bench_take(run, state, data, bytes));
+        return bench_fill(state, out, bench_take(run, state, data, bytes));
     }
     if (out != data) {
         memcpy(out, data, bytes);
@@ -274,10 +244,6 @@ void bench_print(const struct bench_run* run) {
             const double grown = (double)run->ended_server_memory - (double)run->begun_server_memory;
             printf(", \"rss_bytes_per_connection\": %.1f", grown / options->connections);
         }
-    }
-    if (run->samples > 0) {
-        printf(", \"p50_us\": %.3f, \"p99_us\": %.3f", percentile(run, 0.50) / 1e3,
-               percentile(run, 0.99) / 1e3);
     }
     printf("}\n");
 }

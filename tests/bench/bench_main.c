@@ -168,7 +168,8 @@ static void open_listener(struct bench_run* run) {
     run->options.port = ntohs(address.sin_port);
 }
 
-int bench_port(struct bench_run* run) {
+/* Waits for the server and returns its port. */
+static int bench_port(struct bench_run* run) {
     for (int tries = 0; run->options.port == 0; ++tries) {
         FILE* file = run->options.port_file ? fopen(run->options.port_file, "r") : NULL;
         unsigned long long memory = 0;

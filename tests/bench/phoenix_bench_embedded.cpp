@@ -11,7 +11,6 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node.hpp>
 
-#include "crdt/measure.hpp"
 #include "far_process.hpp"
 #include "program_options.hpp"
 
@@ -26,6 +25,7 @@
 #include <cstring>
 #include <ctime>
 #include <exception>
+#include <random>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -86,16 +86,16 @@ struct board {
 class workload {
 public:
     explicit workload(const settings& options) : options_(options) {
-        crdt::bench::random_numbers random(1);
+        std::mt19937_64 random(1);
         while (static_cast<double>(gaps_.size()) < options.rate * options.seconds) {
-            const double uniform = static_cast<double>(1 + random.below(1'000'000)) / 1e6;
+            const double uniform = static_cast<double>(1 + random() % 1'000'000) / 1e6;
             gaps_.emplace_back(static_cast<std::int64_t>(-std::log(uniform) * 1e9 / options.rate));
         }
         for (std::size_t index = 0; index < (options.measures_delay ? 1 : key_count); ++index) {
             keys_.push_back("key:" + std::to_string(1'000'000 + index));
         }
         values_.resize(writes() * value_bytes);
-        std::ranges::generate(values_, [&] { return static_cast<char>(random.next()); });
+        std::ranges::generate(values_, [&] { return static_cast<char>(random()); });
         written_at_.reserve(writes());
     }
 

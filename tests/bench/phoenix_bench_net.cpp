@@ -68,8 +68,7 @@ task<> ask(bench_run* run, stream peer, event* over) {
     std::array<char, bench_window_bytes + bench_message_bytes> out;
     bench_state state = {};
     try {
-        std::size_t due =
-            bench_fill(run, &state, out.data(), static_cast<std::size_t>(run->options.in_flight));
+        std::size_t due = bench_fill(&state, out.data(), static_cast<std::size_t>(run->options.in_flight));
         while (!run->done) {
             if (due > 0) {
                 co_await peer.write(first_bytes(out, due));

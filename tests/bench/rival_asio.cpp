@@ -1,5 +1,5 @@
 // Plain Asio coroutines, in the style of Asio's own examples. The server and the client each have an
-// io_context with a single thread. `rival_asio_uring` is the same source, compiled with Asio's io_uring backend.
+// io_context with a single thread.
 #include "bench_common.h"
 
 #include <asio/awaitable.hpp>
@@ -46,8 +46,7 @@ asio::awaitable<void> ask(bench_run* run, tcp::socket socket) {
     std::array<char, bench_window_bytes + bench_message_bytes> buffer;
     bench_state state = {};
     try {
-        std::size_t due =
-            bench_fill(run, &state, buffer.data(), static_cast<std::size_t>(run->options.in_flight));
+        std::size_t due = bench_fill(&state, buffer.data(), static_cast<std::size_t>(run->options.in_flight));
         while (!run->done) {
             if (due > 0) {
                 co_await asio::async_write(socket, asio::buffer(buffer, due), use_awaitable);
