@@ -1,4 +1,4 @@
-# Installs phoenix-peer, phoenix-bench, phoenix-admin, phoenix-top, the libraries, the public headers as
+# Installs phoenix-peer, phoenix-bench, phoenix-admin, the libraries, the public headers as
 # <phoenix/net/...>, and the package that docs/reference/building.md describes.
 include(CMakePackageConfigHelpers)
 include(phoenix_pkg_config)
@@ -8,7 +8,7 @@ set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 get_property(libraries GLOBAL PROPERTY PHOENIX_LIBRARIES)
 set(programs "")
 if(PHOENIX_EXAMPLES)
-  set(programs example_phoenix_peer example_phoenix_bench example_phoenix_admin example_phoenix_top)
+  set(programs example_phoenix_peer example_phoenix_bench example_phoenix_admin)
 endif()
 # `cmake --install` does not build anything, and fails if a file is missing. So missing files are built first.
 add_custom_target(phoenix_installed DEPENDS ${libraries} ${programs})

@@ -12,10 +12,9 @@ subdir('tools/bench')
 subdir('tools/admin')
 subdir('python')
 subdir('basics/http')
-subdir('tools/top')
 # A manual page is made from the program's --help, so the program must run on this machine.
 if not meson.is_cross_build()
-  foreach program : [phoenix_peer, phoenix_bench, phoenix_admin, phoenix_top]
+  foreach program : [phoenix_peer, phoenix_bench, phoenix_admin]
     custom_target(output: program.name() + '.1.gz', command: [python, files('../scripts/manual-page'), program, '@OUTPUT@'],
       install: true, install_dir: get_option('mandir') / 'man1')
   endforeach

@@ -1,8 +1,7 @@
 # All sources except phoenix_peer.cpp form a library, which the program and its tests link.
 peer_sources = []
-unused_sources = get_option('lua') ? 'scripts/without_lua.cpp' : 'scripts/lua/'
 foreach source : fs.read('sources.txt').strip().split('\n')
-  if source != 'phoenix_peer.cpp' and not source.startswith(unused_sources)
+  if source != 'phoenix_peer.cpp'
     peer_sources += source
   endif
 endforeach
@@ -11,8 +10,7 @@ peer_sources += configure_file(input: 'server/page/page.cpp.in', output: 'peer_p
 # Only the headers of toml++ are used: Debian's shared library works with neither libc++ nor a cross-compiler.
 cxx.has_header('toml++/toml.h', required: true)
 example_peer = static_library('example_peer', peer_sources, include_directories: include_directories('..'),
-  dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), boost_headers, dependency('zlib'),
-    get_option('lua') ? dependency('lua5.1-c++') : []])
+  dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), boost_headers, dependency('zlib')])
 example_peer_dep = declare_dependency(link_with: example_peer, include_directories: include_directories('..'),
   dependencies: [phoenix_replication_dep, phoenix_tls_dep])
 phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: example_peer_dep,

@@ -178,7 +178,8 @@ public:
     /// Returns null if the keyspace of the placed keys is not open.
     [[nodiscard]] const placed_keys* placed() const noexcept { return placed_; }
 
-    [[nodiscard]] std::string obstacle() override {
+    /// Returns the reason why this peer should get no clients, or an empty text.
+    [[nodiscard]] std::string obstacle() {
         if (const replication::readiness now = readiness_.check(); !now.is_ready()) {
             return to_string(now);
         }
@@ -349,11 +350,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
                   .has_cache = !options.cache_prefixes.empty() || options.placed.is_cache,
                   .multi_bytes_max = options.multi_bytes_max,
                   .consensus_prefixes = options.consensus_prefixes,
-                  .scripts = options.scripts,
-                  .script_overwrite_prefixes = options.script_overwrite_prefixes,
-                  .placed_prefixes = options.placed.prefixes,
-                  .advertised_address = options.advertised_address});
-    raft_values->run_scripts_with(run);
+                  .placed_prefixes = options.placed.prefixes});
     if (placed) {
         placed->run_requests_with(run);
     }

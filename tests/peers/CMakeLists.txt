@@ -5,7 +5,7 @@ if(TARGET example_phoenix_peer)
       admin_leave alerts health verdict pods_in_order systemd_unit
       moving_data restore_after_flushall restore_under_memory_limit refused_commands_leave_no_trace
       diagnostics raft_expiry_after_day_off copy_joins_production volumes_moved failover
-      locks prefixes recovery garbage_collection metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
+      locks prefixes recovery garbage_collection metrics large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys slow_commands client_memory full_memory)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)

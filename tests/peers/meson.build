@@ -4,7 +4,7 @@ if is_variable('phoenix_peer')
       'admin_leave', 'alerts', 'health', 'verdict', 'pods_in_order', 'systemd_unit',
       'moving_data', 'restore_after_flushall', 'restore_under_memory_limit', 'refused_commands_leave_no_trace',
       'diagnostics', 'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved', 'failover',
-      'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'top', 'large', 'members',
+      'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
       'placed_keys', 'slow_commands', 'client_memory', 'full_memory']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,

@@ -229,9 +229,7 @@ BOOST_AUTO_TEST_CASE(the_password_comes_from_the_environment) {
     BOOST_TEST(failure_of(state, short_test()) ==
                "the server has refused a request: -WRONGPASS invalid username-password pair");
     ::setenv("REDISCLI_AUTH", "secret", 1);
-    plan wanted = short_test();
-    wanted.login.user = "ann";
-    BOOST_TEST(failure_of(state, wanted) == "");
+    BOOST_TEST(failure_of(state, short_test()) == "");
     ::unsetenv("REDISCLI_AUTH");
 }
 

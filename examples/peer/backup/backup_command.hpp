@@ -6,8 +6,7 @@
 //   RESTORE WRITE bytes                       appends to the backup that the client sends
 //   RESTORE APPLY [PREFIX text] [OVERWRITE]   verifies and restores it
 //
-// The steps share two subcommands, so that one ACL rule allows a whole backup, and no part of a restore. A connection has
-// at most one transfer, which ends with its last step, with an error, or with the connection.
+// A connection has at most one transfer, which ends with its last step, with an error, or with the connection.
 #pragma once
 
 #include <phoenix/net/task.hpp>

@@ -312,7 +312,7 @@ void write_sampled(const auto& c, const sample_options& options, std::string_vie
 template <class Call>
 steps reply_sample(Call c, sample_options options) {
     const std::size_t size = element_count(c.find(c[1], options.type));
-    // A write must not depend on earlier reads, since those of a script are not replicated.
+    // A write must not depend on earlier reads, since those are not replicated.
     const std::uint64_t seed = mix_numbers(static_cast<std::uint64_t>(c.unix_now()),
                                            options.popped != nullptr ? size : c.next_sample());
     const bool repeats = options.count.value_or(1) < 0;

@@ -217,11 +217,11 @@ void run_readwrite(call& c);
 void run_reset(call& c);
 void run_select(call& c);
 
-// --- acl_commands.cpp
+// --- subcommands.cpp
 
-void run_acl(call& c);
-/// Returns a name such as "client|id". Refuses an unknown subcommand, or a wrong number of arguments.
-std::string_view check_subcommand(const call& c);
+/// Returns a name such as "client|id". Refuses an unknown subcommand, or a wrong number of arguments. Precondition: the
+/// request has an argument.
+std::string_view check_subcommand(const basic_call& c);
 
 // --- key_commands.cpp
 
@@ -250,16 +250,6 @@ void run_hscan(Call& c);
 template <class Call>
 void run_sscan(Call& c);
 
-// --- ordinary_scripts.cpp and script_commands.cpp
-
-/// Also runs EVALSHA, EVAL_RO and EVALSHA_RO.
-void run_eval(call& c);
-void run_script_command(call& c);
-
-// --- slow_log.cpp
-
-void run_slowlog(call& c);
-
 // --- transaction.cpp
 
 void run_discard(call& c);
@@ -276,18 +266,11 @@ void run_phoenix_conflicts(call& c);
 
 void run_phoenix_presence(call& c);
 
-// --- sentinel_commands.cpp
-
-void run_role(call& c);
-void run_sentinel(call& c);
-
 // --- server_commands.cpp and cluster_commands.cpp
 
 void run_command(call& c);
 void run_config(call& c);
 void run_info(call& c);
-/// Runs LATENCY like a Redis server on which it is switched off.
-void run_latency(call& c);
 void run_phoenix_forget(call& c);
 void run_phoenix_health(call& c);
 void run_phoenix_lag(call& c);

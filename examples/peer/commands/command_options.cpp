@@ -1,6 +1,5 @@
 #include <peer/commands/command_options.hpp>
 
-#include <peer/acl/acl_table.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/glob.hpp>
 

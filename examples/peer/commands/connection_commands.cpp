@@ -24,7 +24,7 @@ constexpr auto client_help_lines = std::to_array<std::string_view>({
     "    Returns the id of this connection.",
     "INFO | LIST",
     "    Describes this connection, or all connections to this peer.",
-    "KILL <address> | [ID <id>] [ADDR <address>] [USER <user>] [SKIPME YES|NO]",
+    "KILL <address> | [ID <id>] [ADDR <address>] [SKIPME YES|NO]",
     "    Closes the connections to this peer that match all filters.",
     "SETINFO LIB-NAME|LIB-VER <value>",
     "    Records the name or version of the client's library.",
@@ -53,8 +53,8 @@ std::string printable_argument(std::string_view text, std::string_view what) {
 }
 
 void answer_auth(call& c) {
-    c.owner.access().authenticate(c.client, c.count() == 3 ? c[1] : default_user_name, c.arguments.back(),
-                                  c.owner.peers().uptime());
+    c.owner.access().authenticate(c.client.login, c.count() == 3 ? c[1] : default_user_name,
+                                  c.arguments.back(), c.owner.peers().uptime());
     c.reply.ok();
 }
 
@@ -95,10 +95,10 @@ struct hello_request {
 
 void answer_hello(call& c, hello_request wanted) {
     if (!wanted.credentials.empty()) {
-        c.owner.access().authenticate(c.client, wanted.credentials[0], wanted.credentials[1],
+        c.owner.access().authenticate(c.client.login, wanted.credentials[0], wanted.credentials[1],
                                       c.owner.peers().uptime());
     }
-    if (c.client.login.user->is_anonymous()) {
+    if (!c.client.login.is_authenticated) {
         refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
                "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
                "version at the same time");
@@ -116,20 +116,13 @@ void answer_hello(call& c, hello_request wanted) {
     c.reply.key("modules").array(0);
 }
 
-[[nodiscard]] std::string_view user_name_of(const client_state& client) {
-    return client.login.user->is_anonymous() ? default_user_name
-                                             : std::string_view(client.login.user->name());
-}
-
 struct client_filter {
     std::optional<std::int64_t> id = {};
     std::optional<std::string_view> address = {};
-    std::optional<std::string_view> user = {};
     bool skips_caller = true;
 
     [[nodiscard]] bool matches(const client_state& client) const {
-        return (!id || std::cmp_equal(*id, client.id)) && (!address || *address == client.address) &&
-               (!user || *user == user_name_of(client));
+        return (!id || std::cmp_equal(*id, client.id)) && (!address || *address == client.address);
     }
 };
 
@@ -149,15 +142,10 @@ struct client_filter {
             }
         } else if (c.is(next, "ADDR")) {
             made.address = c[next + 1];
-        } else if (c.is(next, "USER")) {
-            made.user = c[next + 1];
-            if (c.owner.access().find(*made.user) == nullptr) {
-                refuse(fmt::format("ERR No such user '{}'", *made.user));
-            }
         } else if (c.is(next, "SKIPME") && (c.is(next + 1, "YES") || c.is(next + 1, "NO"))) {
             made.skips_caller = c.is(next + 1, "YES");
         } else {
-            refuse_option("CLIENT KILL " + std::string(c[next]), "the filters are ID, ADDR, USER and SKIPME");
+            refuse_option("CLIENT KILL " + std::string(c[next]), "the filters are ID, ADDR and SKIPME");
         }
     }
     return made;
@@ -195,12 +183,12 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
     return fmt::format(
         "id={} addr={} name={} age={} idle={} db=0 sub={} psub={} ssub={} multi={} qbuf=0 qbuf-free=0 "
         "argv-mem=0 obl=0 "
-        "oll=0 omem=0 tot-mem=0 cmd={} user={} resp={} lib-name={} lib-ver={}",
+        "oll=0 omem=0 tot-mem=0 cmd={} resp={} lib-name={} lib-ver={}",
         client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard),
         count(subscription_kind::channel), count(subscription_kind::pattern), count(subscription_kind::shard),
         client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1,
-        client.last != nullptr ? client.last->name : "NULL", user_name_of(client), client.protocol,
-        client.library, client.library_version);
+        client.last != nullptr ? client.last->name : "NULL", client.protocol, client.library,
+        client.library_version);
 }
 
 void run_quit(call& c) {
@@ -242,7 +230,7 @@ void run_auth(call& c) {
     if (c.count() > 3) {
         refuse_syntax();
     }
-    if (c.count() == 2 && c.owner.access().default_user().needs_no_password()) {
+    if (c.count() == 2 && !c.owner.access().has_password()) {
         refuse(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure "
             "your configuration is correct?");

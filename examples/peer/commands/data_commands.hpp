@@ -19,11 +19,9 @@ void reply_string_of(const Call& c, std::string_view key, auto as_string) {
     if constexpr (Call::is_ordinary) {
         const auto found = c.keys().find_or_peek(key);
         if (const auto* const text = std::get_if<std::string_view>(&found)) {
-            c.owner.stats().count_lookup(true);
             return c.reply.bulk(*text);
         }
         const redis_value* const value = as_string(std::get<const redis_value*>(found));
-        c.owner.stats().count_lookup(value != nullptr);
         reply_string(c, value);
     } else {
         reply_string(c, as_string(c.keys().find(key)));
@@ -181,8 +179,7 @@ void run_set(Call& c) {
     const string_options options(c.arguments, string_options::command_kind::set);
     const std::uint64_t deadline = options.unit ? deadline_argument(c, options.time, *options.unit) : never;
     if constexpr (Call::is_ordinary) {
-        // Limiters start their windows with a script that sets 0, and must work under --strict-nx.
-        if (options.only_new && options.unit && !(c.client.runs_script && c[2] == "0")) {
+        if (options.only_new && options.unit) {
             c.owner.check_lock_attempt(c[1]);
         }
     }

@@ -5,7 +5,6 @@
 #include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
 #include <peer/commands/pubsub_commands.hpp>
-#include <peer/commands/script_commands.hpp>
 #include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 #include <peer/protocol/scope_guard.hpp>
@@ -40,8 +39,6 @@ constexpr unsigned administrative = flag::admin | flag::loading;
 
 // Sorted by name, since find_command() is a binary search.
 constexpr std::array commands{
-    command{"acl", -2, at_any_time, 0, 0, 0, run_acl, "server",
-            "A container for commands on users and their permissions."},
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
             "Appends a string to the value of a key.", run_append},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
@@ -65,12 +62,6 @@ constexpr std::array commands{
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
     command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string.",
             run_ping},
-    command{"eval", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a Lua script."},
-    command{"eval_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
-            "Runs a Lua script that only reads."},
-    command{"evalsha", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a cached script."},
-    command{"evalsha_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
-            "Runs a cached script that only reads."},
     command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
             "Runs a MULTI block."},
     command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
@@ -133,8 +124,6 @@ constexpr std::array commands{
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
     command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern.",
             run_keys},
-    command{"latency", -2, at_any_time, 0, 0, 0, run_latency, "server",
-            "Reports no events, since a peer has no latency monitor."},
     command{"memory", -2, reading, 2, 2, 1, run_memory, "server", "Estimates the memory of a key: USAGE key.",
             run_memory},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
@@ -212,22 +201,16 @@ constexpr std::array commands{
             "Renames a consensus key if the new name is free.", run_rename},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
-    command{"role", 1, administrative | flag::fast, 0, 0, 0, run_role, "server",
-            "Returns the role of this peer, which is master once it is ready."},
     command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set.", run_sadd},
     command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys.", run_scan},
     command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
             run_scard},
-    command{"script", -2, at_any_time, 0, 0, 0, run_script_command, "scripting",
-            "A container for commands on the cache of scripts."},
     command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets.",
             run_combine},
     command{"sdiffstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
             "Stores the difference of sets.", run_combine_and_store},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
             "Selects the database, which must be 0.", reply_ok},
-    command{"sentinel", -2, at_any_time, 0, 0, 0, run_sentinel, "sentinel",
-            "A container for the commands by which clients find a ready peer."},
     command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string.", run_set},
     command{"setex", 4, adding, 1, 1, 1, run_setex<seconds_from_now>, "string",
             "Sets a key with a time to live in seconds.", run_setex<seconds_from_now>},
@@ -243,8 +226,6 @@ constexpr std::array commands{
             "Stores the intersection of sets.", run_combine_and_store},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
             "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
-    command{"slowlog", -2, at_any_time, 0, 0, 0, run_slowlog, "server",
-            "A container for commands on the log of slow requests."},
     command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
             run_smembers},
     command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
@@ -291,11 +272,6 @@ constexpr std::array commands{
 };
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
-static_assert(commands.size() <= acl_commands_max);
-
-[[nodiscard]] bool needs_authorization(const client_state& client, const command& what) noexcept {
-    return !client.login.user->needs_no_check(static_cast<std::size_t>(&what - commands.data()));
-}
 
 constexpr std::size_t command_name_max =
     std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
@@ -401,9 +377,9 @@ namespace {
     return std::ranges::find(names, what.name) != names.end();
 }
 
-constexpr std::string_view cross_slot_error = "CROSSSLOT Keys in request don't hash to the same slot: a "
-                                              "command, block or script that uses a placed key "
-                                              "can use only placed keys with the same {tag}";
+constexpr std::string_view cross_slot_error =
+    "CROSSSLOT Keys in request don't hash to the same slot: a command or block that uses a placed key "
+    "can use only placed keys with the same {tag}";
 
 /// Returns the kind of keys that a request uses. Refuses the request if it mixes kinds of keys or the hash tags of placed
 /// keys, or if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
@@ -417,9 +393,6 @@ constexpr std::string_view cross_slot_error = "CROSSSLOT Keys in request don't h
                                    consensus.to_string(), request[2]));
             }
             return key_kind::consensus;
-        }
-        if (what.handler == run_publish) {
-            return key_kind::none;
         }
         return what.raft_handler != nullptr && !what.uses_all_keys() ? key_kind::none : key_kind::ordinary;
     }
@@ -447,8 +420,7 @@ constexpr std::string_view cross_slot_error = "CROSSSLOT Keys in request don't h
             is_split = true;
         }
     }
-    if (kind == key_kind::consensus && what.name != "watch" && what.raft_handler == nullptr &&
-        what.handler != run_eval) {
+    if (kind == key_kind::consensus && what.name != "watch" && what.raft_handler == nullptr) {
         refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
     }
     return is_split ? key_kind::both : kind;
@@ -470,8 +442,7 @@ void check_database(const client_state& client, const command& what,
 }
 
 [[noreturn]] void refuse_all_placed_keys(const command& what) {
-    refuse(
-        fmt::format("ERR '{}' would cover placed keys, which it cannot in a block or a script", what.name));
+    refuse(fmt::format("ERR '{}' would cover placed keys, which it cannot in a block", what.name));
 }
 
 [[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
@@ -513,55 +484,6 @@ void executor::disconnect(std::uint64_t id, const client_state& caller) {
     }
 }
 
-void executor::disconnect_revoked(const client_state& caller) {
-    for (const auto& [id, client] : clients_) {
-        const client_login& login = client->login;
-        if (!login.is_revoked && (access_.has_lost_user(login) || has_forbidden_subscription(*client))) {
-            disconnect(id, caller);
-        }
-    }
-}
-
-void executor::authorize(client_state& client, const command& what,
-                         std::span<const std::string_view> request) {
-    if (client.login.user->is_anonymous()) {
-        // The default user may have lost its password since the client connected.
-        access_.greet(client.login);
-    }
-    const acl_user& user = *client.login.user;
-    const std::optional<acl_denial> denial = user.check(what, request);
-    if (!denial) {
-        return;
-    }
-    if (user.is_anonymous()) {
-        refuse("NOAUTH Authentication required.");
-    }
-    client.last = &what;
-    access_.record(*denial, user.name(), client, peers_.uptime());
-    if (denial->why == acl_denial::reason::command) {
-        refuse(fmt::format("NOPERM this user has no permissions to run the '{}' command", denial->object));
-    }
-    refuse(fmt::format("NOPERM this user has no permissions to access one of the {} used as arguments",
-                       denial->why == acl_denial::reason::key ? "keys" : "channels"));
-}
-
-void executor::authorize_queued(client_state& client, std::span<const std::string_view> request) {
-    const command& what = find(client, request);
-    if (!needs_authorization(client, what)) {
-        return;
-    }
-    if (const std::optional<acl_denial> denial = client.login.user->check(what, request)) {
-        access_.record(*denial, client.login.user->name(), client, peers_.uptime());
-        refuse(
-            std::string(
-                "NOPERM ACLs rules changed between the moment the transaction was accumulated and the "
-                "EXEC call. This command is no longer allowed for the following reason: no permission to ") +
-            (denial->why == acl_denial::reason::command ? "execute the command or subcommand"
-             : denial->why == acl_denial::reason::key   ? "touch the specified keys"
-                                                        : "access one of the channels used as arguments"));
-    }
-}
-
 const command* executor::look_up(const client_state& client,
                                  std::span<const std::string_view> request) noexcept {
     if (request.empty()) {
@@ -576,14 +498,6 @@ const command& executor::find(const client_state& client, std::span<const std::s
     return expect_command(look_up(client, request), request);
 }
 
-void executor::count_mixed_script(const command& what, std::span<const std::string_view> request) {
-    for (auto at = static_cast<std::size_t>(what.first_key); at < what.end_of_keys(request); ++at) {
-        if (!is_consensus_key(request[at])) {
-            return stats_.count_refused_script(request[at], script_remedy::consensus);
-        }
-    }
-}
-
 outcome executor::refuse_request(client_state& client, std::span<const std::string_view> request,
                                  std::string_view why, reply_writer& reply) {
     // Lines that begin with POST or Host: belong to an HTTP request. A malicious web page could have hidden commands in
@@ -591,7 +505,6 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
     if (equals_nocase(request[0], "post") || equals_nocase(request[0], "host:")) {
         return {.what = outcome::kind::foreign};
     }
-    stats_.count_rejection(request, why);
     if (equals_nocase(request[0], "select") && request.size() > 1 && request[1] != "0") {
         client.has_wrong_database = true;
     }
@@ -646,8 +559,8 @@ outcome executor::execute(client_state& client, const command* named,
     key_kind keys = key_kind::none;
     try {
         found = &expect_command(named, request);
-        if (needs_authorization(client, *found)) [[unlikely]] {
-            authorize(client, *found, request);
+        if (!client.login.is_authenticated && !found->has(command_flag::no_auth)) [[unlikely]] {
+            refuse("NOAUTH Authentication required.");
         }
         if (client.is_only_listening()) [[unlikely]] {
             expect_subscriber_command(*found);
@@ -665,15 +578,12 @@ outcome executor::execute(client_state& client, const command* named,
         }
         refuse_if_full(*found);
     } catch (const command_error& refused) {
-        if (found != nullptr && found->handler == run_eval && refused.what() == mixed_keys_error) {
-            count_mixed_script(*found, request);
-        }
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
         return queue(client, *found, keys, request, reply);
     }
-    stats_.count_call(*found);
+    ++executed_commands_;
     if (keys == key_kind::consensus && client.block == nullptr) {
         client.last = found;
         return {.what = outcome::kind::agree};
@@ -701,7 +611,7 @@ outcome executor::queue(client_state& client, const command& what, key_kind keys
                   : !block.join(keys)) {
         constexpr std::string_view mixed_error =
             "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
-            "commands that it can contain are PING, ECHO, PUBLISH, SELECT, TIME and UNWATCH";
+            "commands that it can contain are PING, ECHO, SELECT, TIME and UNWATCH";
         const bool has_placed = is_placed || block.keys() == key_kind::placed;
         return refuse_request(client, request, has_placed ? cross_slot_error : mixed_error, reply);
     }
@@ -774,7 +684,7 @@ void executor::expect_writable_size(std::uint64_t bytes, std::string_view code) 
 }
 
 template <class Act>
-outcome executor::reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act) {
+outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) {
     try {
         return std::forward<Act>(act)();
     } catch (...) {
@@ -789,7 +699,6 @@ outcome executor::reply_from(const command& what, std::size_t begin, reply_write
                                                                         : "ERR ";
             return code + e.what();
         });
-        stats_.count_reply(what, reply.since(begin));
     }
     return {};
 }
@@ -797,7 +706,7 @@ outcome executor::reply_from(const command& what, std::size_t begin, reply_write
 outcome executor::run(client_state& client, const command& what, std::span<const std::string_view> request,
                       reply_writer& reply) {
     const std::size_t begin = reply.size();
-    return reply_from(what, begin, reply, [&] {
+    return reply_from(begin, reply, [&] {
         client.last = &what;
         if (what.has(command_flag::deny_oom)) {
             expect_writable_size(estimate_delta(what, request), "ERR");
@@ -812,7 +721,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         }
         call under_way{{request, reply}, *this, client};
         const replication::operation_label label(updates_, what.name);
-        stats_.run_timed(what, under_way);
+        what.handler(under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
         client.has_unanswered_write = client.has_unanswered_write || what.has(command_flag::write);
         client.needs_commit = client.needs_commit || what.has(command_flag::write);
@@ -832,13 +741,12 @@ void executor::run_to_end(client_state& client, const command& what,
 
 outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
-    return reply_from(*client.last, client.reply_begin, reply, [&] {
+    return reply_from(client.reply_begin, reply, [&] {
         if (!is_on_shard()) {
             refuse_if_loading(*client.last);
         }
         const replication::operation_label label(updates_, client.last->name);
         outcome then;
-        const auto begin = std::chrono::steady_clock::now();
         bool has_paused = false;
         try {
             has_paused = work.resume();
@@ -848,51 +756,12 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
             }
             refuse(std::string("UNKNOWN the command may have been applied in part: ") + e.what());
         }
-        stats_.add_time(*client.last, std::chrono::steady_clock::now() - begin);
         if (has_paused) {
             client.under_way = std::move(work);
             then.what = outcome::kind::pause;
         }
         return then;
     });
-}
-
-key_kind executor::admit_scripted(client_state& client, const command& what,
-                                  std::span<const std::string_view> request, bool allows_oom) {
-    if (needs_authorization(client, what)) [[unlikely]] {
-        const acl_user& user = *client.login.user;
-        if (const std::optional<acl_denial> denial = user.check(what, request)) {
-            access_.record(*denial, user.name(), client, peers_.uptime());
-            refuse("ERR ACL failure in script: " +
-                   (denial->why == acl_denial::reason::command
-                        ? fmt::format("User {} has no permissions to run the '{}' command", user.name(),
-                                      denial->object)
-                        : fmt::format("No permissions to access a {}",
-                                      acl_reason_names[static_cast<std::size_t>(denial->why)])));
-        }
-    }
-    check_database(client, what, request);
-    if (!allows_oom) {
-        refuse_if_full(what);
-    }
-    const key_kind keys = kind_of_keys(options_, what, request);
-    if (what.uses_all_keys() && spans_placed_keys(what, request)) {
-        refuse_all_placed_keys(what);
-    }
-    if (keys == key_kind::placed ? shard_tag_ != hash_tag(request[static_cast<std::size_t>(what.first_key)])
-                                 : is_on_shard() && keys != key_kind::none) {
-        refuse(std::string(cross_slot_error) + ". A script must declare one of them in KEYS");
-    }
-    return keys;
-}
-
-void executor::run_scripted(client_state& client, const command& what,
-                            std::span<const std::string_view> request, reply_writer& reply) {
-    stats_.count_call(what);
-    run_to_end(client, what, request, reply);
-    if (what.has(command_flag::write)) {
-        keys_->keep_together();
-    }
 }
 
 void executor::check_lock_attempt(std::string_view key) {
@@ -926,10 +795,9 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
             refuse_loading(peers_);
         }
         refuse_if_full(what);
-        stats_.count_call(what);
+        ++executed_commands_;
         run_to_end(caller, what, request, reply);
     } catch (const command_error& refused) {
-        stats_.count_rejection(request, refused.what());
         reply.error(refused.what());
     }
 }
@@ -939,27 +807,22 @@ std::unique_ptr<transaction> executor::admit_on_shard(const raft_request& wanted
     for (const std::vector<std::string>& each : wanted.commands) {
         const std::vector<std::string_view> request(each.begin(), each.end());
         const command* const what = request.empty() ? nullptr : find_command(request[0]);
-        if (what == nullptr || !what->accepts(request.size()) ||
-            (what->raft_handler == nullptr && what->handler != run_eval && what->handler != run_publish)) {
+        if (what == nullptr || !what->accepts(request.size()) || what->raft_handler == nullptr) {
             refuse("ERR this request is not supported for placed keys");
         }
         refuse_if_full(*what);
-        if (const auto first = static_cast<std::size_t>(what->first_key);
-            !shard_tag_ && first != 0 && first < what->end_of_keys(request) && first < request.size()) {
-            shard_tag_ = hash_tag(request[first]);
-        }
         if (wanted.is_block) {
             block->add(request);
         }
     }
-    shard_tag_ = shard_tag_.value_or("");
     return wanted.is_block ? std::move(block) : nullptr;
 }
 
 auto executor::enter_shard(keyspace& shard) noexcept {
+    is_on_shard_ = true;
     return scope_guard([this, ordinary = std::exchange(keys_, &shard)] {
         keys_ = ordinary;
-        shard_tag_.reset();
+        is_on_shard_ = false;
     });
 }
 
@@ -972,12 +835,7 @@ void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_w
     caller.protocol = wanted.protocol;
     try {
         caller.block = admit_on_shard(wanted);
-        if (wanted.scripts) {
-            caller.sent_scripts = &*wanted.scripts;
-            caller.login.user = parse_script_user(wanted.scripts->user);
-        }
     } catch (const command_error& refused) {
-        stats_.count_rejection({}, refused.what());
         return reply.error(refused.what());
     }
     std::vector<std::string_view> request(1, "exec");
@@ -990,7 +848,6 @@ void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_w
 void executor::run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
                             reply_writer& reply) {
     const auto restore = enter_shard(shard);
-    shard_tag_ = ""; // only scripts look at it
     client_state caller;
     caller.protocol = reply.protocol();
     run_to_end(caller, what, request, reply);
@@ -999,16 +856,7 @@ void executor::run_on_shard(keyspace& shard, const command& what, std::span<cons
 void executor::run_queued(client_state& client, std::span<const std::string_view> request,
                           reply_writer& reply) {
     const command& what = find(client, request);
-    if (needs_authorization(client, what) && !is_on_shard()) [[unlikely]] {
-        try {
-            authorize_queued(client, request);
-        } catch (const command_error& refused) {
-            stats_.count_rejection(request, refused.what());
-            reply.error(refused.what());
-            return;
-        }
-    }
-    stats_.count_call(what);
+    ++executed_commands_;
     run_to_end(client, what, request, reply);
 }
 

@@ -7,8 +7,6 @@
 // execute() appends the reply to `reply`. The outcome tells the caller what to do next, such as closing the connection.
 #pragma once
 
-#include <phoenix/net/connect.hpp>
-#include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
@@ -19,8 +17,6 @@
 #include <phoenix/replication/status.hpp>
 
 #include <peer/commands/access_control.hpp>
-#include <peer/commands/command_stats.hpp>
-#include <peer/commands/slow_log.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/commands/subscriptions.hpp>
 #include <peer/commands/transaction.hpp>
@@ -30,10 +26,10 @@
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
-#include <peer/scripts/script_cache.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -83,9 +79,6 @@ public:
     /// True as long as this peer lacks keys that other peers have. A loading peer refuses PING, WAIT and all commands
     /// on ordinary keys.
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
-
-    /// Returns the reason why this peer should get no clients, or an empty text.
-    [[nodiscard]] virtual std::string obstacle() { return is_loading() ? "loading" : ""; }
 
     /// Returns the text of the error -LOADING, without that code.
     [[nodiscard]] virtual std::string describe_loading() const {
@@ -143,13 +136,20 @@ public:
     virtual void limit_changed() noexcept = 0;
 };
 
+/// Figures that the server maintains for INFO.
+struct connection_stats {
+    std::uint64_t received_bytes = 0;
+    std::uint64_t sent_bytes = 0;
+    /// The clients that wait in WAIT, WAITAOF or PHOENIX.REACH.
+    std::size_t blocked_clients = 0;
+    std::size_t clients_max = 0;
+};
+
 /// The state of one connection.
 struct client_state {
     std::uint64_t id = 0;
     int protocol = 2;
     std::string address;
-    /// This peer's end of the connection.
-    net::endpoint local_address;
     std::string name;
     std::string library;
     std::string library_version;
@@ -177,11 +177,8 @@ struct client_state {
     bool has_unanswered_write = false;
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
-    /// True while a block or a script runs.
+    /// True while a block runs.
     bool runs_block = false;
-    bool runs_script = false;
-    /// Shared by the scripts of the block that is running.
-    script_budget block_budget;
     /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
     watched_keys watched;
     /// True after READONLY: reads of consensus keys may be stale.
@@ -190,8 +187,6 @@ struct client_state {
     bool has_wrong_database = false;
     /// A block on consensus keys or placed keys, from EXEC until raft_connection or placed_connection takes it.
     std::unique_ptr<transaction> raft_block;
-    /// The scripts of a request that another peer has sent; null for a client of this peer.
-    const raft_scripts* sent_scripts = nullptr;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;
@@ -231,13 +226,12 @@ struct outcome {
         wait_durable,
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
-        sync,     ///< the caller fetches all keys of `peer`, and replies with their number
-        agree,    ///< the caller passes the request to raft_connection or raft_frontend
-        place,    ///< the caller passes the request to placed_connection
-        span,     ///< the caller passes the request to raft_frontend::span()
-        visit,    ///< the caller passes the request to answer_conflicts()
-        acl_file, ///< the caller passes the request to answer_acl_file()
-        login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
+        sync,  ///< the caller fetches all keys of `peer`, and replies with their number
+        agree, ///< the caller passes the request to raft_connection or raft_frontend
+        place, ///< the caller passes the request to placed_connection
+        span,  ///< the caller passes the request to raft_frontend::span()
+        visit, ///< the caller passes the request to answer_conflicts()
+        login, ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
     };
 
     kind what = kind::done;
@@ -260,13 +254,8 @@ struct executor_options {
     std::size_t multi_bytes_max = transaction::default_bytes_max;
     /// The keys that the Raft group stores.
     key_prefixes consensus_prefixes{std::vector<std::string>{"raft:"}};
-    script_limits scripts = {};
-    /// The ordinary keys that scripts may overwrite and delete.
-    key_prefixes script_overwrite_prefixes = {};
     /// The keys that only the replicas of their shard store, unless they are consensus keys.
     key_prefixes placed_prefixes = {};
-    /// The address that SENTINEL names instead of client_state::local_address. Port 0 keeps the connection's port.
-    std::optional<net::host_and_port> advertised_address = {};
 
     [[nodiscard]] key_kind kind_of(std::string_view key) const noexcept {
         return consensus_prefixes.matches(key) ? key_kind::consensus
@@ -317,11 +306,11 @@ public:
     /// Runs a request of a MULTI block without pausing.
     void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
 
-    /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no permissions.
+    /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no login.
     void run_trusted(std::span<const std::string_view> request, reply_writer& reply);
 
-    /// Runs a request on placed keys without pausing. The peer of its client has checked the permissions, except those
-    /// for the commands of scripts. Errors become the reply. A request without commands has no reply.
+    /// Runs a request on placed keys without pausing. Errors become the reply. A request
+    /// without commands has no reply.
     void run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply);
 
     /// Like the overload above, for one command with a raft_handler that this peer has admitted.
@@ -329,7 +318,7 @@ public:
                       reply_writer& reply);
 
     /// True during run_on_shard().
-    [[nodiscard]] bool is_on_shard() const noexcept { return shard_tag_.has_value(); }
+    [[nodiscard]] bool is_on_shard() const noexcept { return is_on_shard_; }
 
     /// For a command on all keys, these tell whether the request needs the Raft group, and the placed keys.
     [[nodiscard]] bool spans_consensus_keys(const command& what,
@@ -337,28 +326,11 @@ public:
     [[nodiscard]] bool spans_placed_keys(const command& what,
                                          std::span<const std::string_view> request) const;
 
-    /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
-    void authorize_queued(client_state& client, std::span<const std::string_view> request);
-
-    /// Returns the kind of keys that a script's request uses. Throws command_error if the client may not make it, or
-    /// if it adds data above the memory limit without `allows_oom`.
-    [[nodiscard]] key_kind admit_scripted(client_state& client, const command& what,
-                                          std::span<const std::string_view> request, bool allows_oom);
-
-    /// Runs an admitted request on ordinary keys without pausing.
-    void run_scripted(client_state& client, const command& what, std::span<const std::string_view> request,
-                      reply_writer& reply);
-
-    [[nodiscard]] script_cache& scripts() noexcept { return scripts_; }
-
     /// Applies executor_options::strict_nx to a SET with NX and an expiry.
     void check_lock_attempt(std::string_view key);
 
     /// Disconnects one of clients(). If that is `caller`, it is left to get its reply first.
     void disconnect(std::uint64_t id, const client_state& caller);
-
-    /// Disconnects the clients of deleted users, and those that have lost the permission for a subscription.
-    void disconnect_revoked(const client_state& caller);
 
     [[nodiscard]] access_control& access() noexcept { return access_; }
 
@@ -401,9 +373,7 @@ public:
     /// Ends the measurement, and returns the CPU times of the turns in nanoseconds; none if there was no measurement.
     net::histogram_snapshot stop_measuring();
 
-    [[nodiscard]] command_stats& stats() noexcept { return stats_; }
-
-    [[nodiscard]] slow_log& slow_requests() noexcept { return slow_requests_; }
+    [[nodiscard]] std::uint64_t executed_commands() const noexcept { return executed_commands_; }
 
     [[nodiscard]] connection_stats& traffic() noexcept { return traffic_; }
 
@@ -423,19 +393,15 @@ private:
     /// arguments is wrong.
     [[nodiscard]] const command& find(const client_state& client,
                                       std::span<const std::string_view> request) const;
-    /// Throws command_error unless the client may make this request.
-    void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
     /// Returns the kind of keys for a request without named keys. `usual` is the kind without a Raft group.
     [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
                                            std::span<const std::string_view> request, key_kind usual) const;
     /// Adds a request to the client's block, or refuses it.
     outcome queue(client_state& client, const command& what, key_kind keys,
                   std::span<const std::string_view> request, reply_writer& reply);
-    /// Returns the commands of a request from another peer as a block, and sets `shard_tag_`. Throws command_error.
+    /// Returns the commands of a request from another peer as a block. Throws command_error.
     [[nodiscard]] std::unique_ptr<transaction> admit_on_shard(const raft_request& wanted);
     void refuse_if_full(const command& what);
-    /// Counts a refused script if it has declared both consensus keys and others.
-    void count_mixed_script(const command& what, std::span<const std::string_view> request);
     outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                            std::string_view why, reply_writer& reply);
     /// Calls the command's handler; an error becomes the reply.
@@ -448,12 +414,11 @@ private:
     [[nodiscard]] auto enter_shard(keyspace& shard) noexcept;
     /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
     template <class Act>
-    outcome reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act);
+    outcome reply_from(std::size_t begin, reply_writer& reply, Act&& act);
 
     /// Never null.
     keyspace* keys_;
-    /// During run_on_shard(), the hash tag of the request's first key; otherwise empty.
-    std::optional<std::string_view> shard_tag_;
+    bool is_on_shard_ = false;
     cluster& peers_;
     replication::update_log& updates_;
     executor_options options_;
@@ -466,10 +431,8 @@ private:
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
     access_control access_;
-    command_stats stats_{peers_};
-    slow_log slow_requests_;
+    std::uint64_t executed_commands_ = 0;
     connection_stats traffic_;
-    script_cache scripts_{options_.scripts};
     bool has_warned_of_lock_ = false;
 };
 

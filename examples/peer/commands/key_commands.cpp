@@ -212,7 +212,7 @@ void run_keys(Call& c) {
 
 template <class Call>
 void run_memory(Call& c) {
-    if (acl_command_of(*find_command(c[0]), c.arguments).name == "memory|help") {
+    if (check_subcommand(c) == "memory|help") {
         return reply_lines(c.reply, memory_help_lines);
     }
     const std::optional<std::size_t> bytes = c.keys().memory_of(c[2], meter_for_usage(c));

@@ -38,14 +38,6 @@ constexpr std::array<std::string_view, 3> message_words{"message", "pmessage", "
     return channel;
 }
 
-/// Clients take a message on this channel for a sentinel's order to move to another address. A publisher could use it
-/// to collect their passwords.
-void refuse_sentinel_channel(std::string_view channel) {
-    if (channel == "+switch-master") {
-        refuse("ERR the channel +switch-master is reserved for sentinels");
-    }
-}
-
 [[nodiscard]] std::string topic_of(subscription_kind kind, std::string_view name) {
     return kind == subscription_kind::shard ? std::string(shard_channel_prefix).append(name)
                                             : std::string(unreserved(name));
@@ -124,7 +116,6 @@ void count_subscriptions(call& c, subscription_kind kind) {
 } // namespace
 
 std::size_t publish_message(executor& run, std::span<const std::string_view> request) {
-    refuse_sentinel_channel(request[1]);
     replication::pubsub& channels = channels_of(run);
     if (family_of(request[0], "publish") == subscription_kind::channel) {
         return channels.publish(unreserved(request[1]), request[2]);
@@ -132,18 +123,6 @@ std::size_t publish_message(executor& run, std::span<const std::string_view> req
     // Patterns do not receive these messages.
     const std::string topic = topic_of(subscription_kind::shard, request[1]);
     return std::min(channels.publish(topic, request[2]), channels.subscribers(topic_kind::channel, topic));
-}
-
-std::size_t count_receivers(executor& run, std::span<const std::string_view> request) {
-    refuse_sentinel_channel(request[1]);
-    const subscription_kind kind = family_of(request[0], "publish");
-    const std::string topic = topic_of(kind, request[1]);
-    if (topic.size() > replication::pubsub::name_bytes_max) {
-        refuse(fmt::format("ERR expected a channel of at most {} bytes, found {}",
-                           replication::pubsub::name_bytes_max, topic.size()));
-    }
-    return kind == subscription_kind::channel ? channels_of(run).receivers(topic)
-                                              : channels_of(run).subscribers(topic_kind::channel, topic);
 }
 
 void run_publish(call& c) {
@@ -220,17 +199,6 @@ void expect_subscriber_command(const command& what) {
                            "RESET are allowed in this context",
                            what.name));
     }
-}
-
-bool has_forbidden_subscription(const client_state& client) {
-    const auto has_forbidden = [&](subscription_kind kind, acl_need need) {
-        return std::ranges::any_of(client.subscriptions->of(kind), [&](const auto& each) {
-            return !client.login.user->may_access(each.first, need);
-        });
-    };
-    return client.subscriptions != nullptr && (has_forbidden(subscription_kind::channel, acl_need::channel) ||
-                                               has_forbidden(subscription_kind::shard, acl_need::channel) ||
-                                               has_forbidden(subscription_kind::pattern, acl_need::patterns));
 }
 
 std::string describe_subscriptions(const executor& run) {

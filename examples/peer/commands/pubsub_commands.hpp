@@ -14,14 +14,8 @@ void run_pubsub(call& c);
 /// Runs a PUBLISH or SPUBLISH request, and returns the number of receivers. Throws command_error and std::system_error.
 std::size_t publish_message(executor& run, std::span<const std::string_view> request);
 
-/// Like publish_message(), but sends nothing. Throws only command_error.
-[[nodiscard]] std::size_t count_receivers(executor& run, std::span<const std::string_view> request);
-
 /// Throws command_error unless a client with subscriptions may use the command in version 2 of the protocol.
 void expect_subscriber_command(const command& what);
-
-/// True if the client's user may no longer use one of its channels or patterns.
-[[nodiscard]] bool has_forbidden_subscription(const client_state& client);
 
 /// Returns the lines of INFO about the subscriptions of this peer's clients.
 [[nodiscard]] std::string describe_subscriptions(const executor& run);

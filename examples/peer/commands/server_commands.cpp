@@ -9,9 +9,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
-#include <functional>
-#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -47,44 +44,13 @@ constexpr auto config_help_lines = std::to_array<std::string_view>({
     "CONFIG <subcommand> [<argument> ...]. Subcommands are:",
     "GET <pattern> [<pattern> ...]",
     "    Returns the settings that match.",
-    "SET <name> <value> [<name> <value> ...]",
-    "    Changes maxmemory, slowlog-log-slower-than or slowlog-max-len at this peer, until its next start.",
+    "SET maxmemory <size>",
+    "    Changes the memory limit of this peer, until its next start.",
     "HELP",
     "    Returns this text.",
 });
 
-constexpr auto latency_help_lines = std::to_array<std::string_view>({
-    "LATENCY <subcommand> [<argument> ...]. A peer has histograms in its metrics instead. Subcommands are:",
-    "HISTOGRAM [<command> ...] | LATEST",
-    "    Returns no entries.",
-    "HELP",
-    "    Returns this text.",
-});
-
-void write_categories(reply_writer& reply, acl_categories categories) {
-    reply.set(static_cast<std::size_t>(std::popcount(categories)));
-    for (const std::string_view each : acl_category_names) {
-        if ((categories & acl_category_of(each).value_or(0)) != 0) {
-            reply.simple("@" + std::string(each));
-        }
-    }
-}
-
-/// Returns the description of a subcommand, in the form of a command.
-[[nodiscard]] command as_command(const acl_command& entry, command parent) {
-    const int key = entry.need == acl_need::nothing || entry.need == acl_need::channel ? 0 : 2;
-    const auto admin = static_cast<unsigned>(command_flag::admin);
-    const bool is_admin = (entry.categories & acl_category_of("admin").value_or(0)) != 0;
-    parent.name = entry.name;
-    parent.arity = entry.arity;
-    parent.flags = is_admin ? parent.flags | admin : parent.flags & ~admin;
-    parent.first_key = parent.last_key = key;
-    parent.key_step = key / 2;
-    return parent;
-}
-
-/// `family` is the command's entry in the table of permissions, followed by those of its subcommands.
-void describe(call& c, const command& of, std::span<const acl_command> family) {
+void describe(call& c, const command& of) {
     c.reply.array(10);
     c.reply.bulk(of.name);
     c.reply.integer(of.arity);
@@ -103,14 +69,10 @@ void describe(call& c, const command& of, std::span<const acl_command> family) {
     for (const int position : {of.first_key, of.last_key, of.key_step}) {
         c.reply.integer(counts_keys ? 0 : position);
     }
-    write_categories(c.reply, family.empty() ? 0 : family.front().categories);
+    c.reply.set(0);   // categories
     c.reply.array(0); // hints
     c.reply.array(0); // key specifications
-    const std::span<const acl_command> subcommands = family.subspan(family.empty() ? 0 : 1);
-    c.reply.array(subcommands.size());
-    for (const acl_command& each : subcommands) {
-        describe(c, as_command(each, of), std::span(&each, 1));
-    }
+    c.reply.array(0); // subcommands
 }
 
 void document(call& c, const command& of) {
@@ -121,11 +83,9 @@ void document(call& c, const command& of) {
 }
 
 bool wants(const call& c, std::string_view section) {
-    const bool is_default = section != "Commandstats" && section != "Refusals";
-    return (c.count() == 1 && is_default) ||
-           std::ranges::any_of(c.arguments.subspan(1), [&](std::string_view each) {
+    return c.count() == 1 || std::ranges::any_of(c.arguments.subspan(1), [&](std::string_view each) {
                return equals_nocase(each, section) || equals_nocase(each, "all") ||
-                      equals_nocase(each, "everything") || (is_default && equals_nocase(each, "default"));
+                      equals_nocase(each, "everything") || equals_nocase(each, "default");
            });
 }
 
@@ -176,21 +136,14 @@ std::string describe_persistence(const call& c, const replication::node_status& 
 }
 
 std::string describe_stats(const call& c, const replication::node_status& status) {
-    const command_stats& stats = c.owner.stats();
     std::string text;
     text += line("total_connections_received", c.owner.connections());
-    text += line("total_commands_processed", stats.calls());
+    text += line("total_commands_processed", c.owner.executed_commands());
     const access_control& access = c.owner.access();
     text += line("rejected_connections", access.rejected_connections());
-    text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
-    text += line("acl_access_denied_cmd", access.denials(acl_denial::reason::command));
-    text += line("acl_access_denied_key", access.denials(acl_denial::reason::key));
-    text += line("acl_access_denied_channel", access.denials(acl_denial::reason::channel));
-    text += line("total_error_replies", std::reduce(stats.errors().begin(), stats.errors().end()));
+    text += line("phoenix_failed_logins", access.failed_logins());
     text += line("total_net_input_bytes", c.owner.traffic().received_bytes);
     text += line("total_net_output_bytes", c.owner.traffic().sent_bytes);
-    text += line("keyspace_hits", stats.hits());
-    text += line("keyspace_misses", stats.misses());
     text += line("expired_keys", c.keys().expirations());
     text += line("evicted_keys", status.gc.evicted_objects);
     return text;
@@ -282,51 +235,15 @@ std::string describe_memory_use(const call& c, const replication::memory_status&
     return std::nullopt;
 }
 
-/// Checks a name and a value of CONFIG SET, and returns the function that makes the change.
-[[nodiscard]] std::function<void()> prepare_setting(executor& run, std::string_view name,
-                                                    std::string_view value) {
-    if (equals_nocase(name, "maxmemory")) {
-        const std::optional<std::size_t> bytes = parse_memory_size(value);
-        if (!bytes || (*bytes != 0 && *bytes < memory_max_min)) {
-            refuse("ERR expected 0, or a size of at least 16mb, such as 512mb or 2gb");
-        }
-        return [&run, limit = *bytes] {
-            run.set_memory_max(limit);
-        };
-    }
-    const std::int64_t number = parse_integer(value).value_or(-2);
-    if (equals_nocase(name, "slowlog-log-slower-than")) {
-        if (number < -1) {
-            refuse("ERR expected a number of microseconds, or -1 to switch the slow log off");
-        }
-        return [&run, number] {
-            run.slow_requests().set_threshold(std::chrono::microseconds(number));
-        };
-    }
-    if (equals_nocase(name, "slowlog-max-len")) {
-        if (number < 0 || number > slow_log::length_limit) {
-            refuse(fmt::format("ERR expected a number of entries from 0 to {}", slow_log::length_limit));
-        }
-        return [&run, number] {
-            run.slow_requests().set_length_max(static_cast<std::size_t>(number));
-        };
-    }
-    refuse("ERR expected CONFIG SET maxmemory <size>, slowlog-log-slower-than <microseconds> or "
-           "slowlog-max-len <count>: other settings change only at a restart");
-}
-
-/// Makes all changes, or none.
 void run_config_set(call& c) {
-    if (c.count() < 4 || c.count() % 2 != 0) {
-        refuse_count("config|set");
+    if (c.count() != 4 || !c.is(2, "maxmemory")) {
+        refuse("ERR expected CONFIG SET maxmemory <size>: other settings change only at a restart");
     }
-    std::vector<std::function<void()>> changes;
-    for (std::size_t index = 2; index < c.count(); index += 2) {
-        changes.push_back(prepare_setting(c.owner, c[index], c[index + 1]));
+    const std::optional<std::size_t> bytes = parse_memory_size(c[3]);
+    if (!bytes || (*bytes != 0 && *bytes < memory_max_min)) {
+        refuse("ERR expected 0, or a size of at least 16mb, such as 512mb or 2gb");
     }
-    for (const std::function<void()>& change : changes) {
-        change();
-    }
+    c.owner.set_memory_max(*bytes);
     c.reply.ok();
 }
 
@@ -338,7 +255,7 @@ std::string seconds(const timeval& time) {
 } // namespace
 
 void run_command(call& c) {
-    const std::string_view name = check_subcommand(c);
+    const std::string_view name = c.count() > 1 ? check_subcommand(c) : "command|info";
     if (name == "command|help") {
         return reply_lines(c.reply, command_help_lines);
     }
@@ -364,18 +281,7 @@ void run_command(call& c) {
     }
     c.reply.array(wanted.size());
     for (const command* const each : wanted) {
-        each != nullptr ? describe(c, *each, acl_family_of(each->name)) : c.reply.null();
-    }
-}
-
-void run_latency(call& c) {
-    const std::string_view name = check_subcommand(c);
-    if (name == "latency|help") {
-        reply_lines(c.reply, latency_help_lines);
-    } else if (name == "latency|histogram") {
-        c.reply.map(0);
-    } else {
-        c.reply.array(0);
+        each != nullptr ? describe(c, *each) : c.reply.null();
     }
 }
 
@@ -390,15 +296,11 @@ void run_config(call& c) {
     std::vector<std::pair<std::string, std::string>> settings{
         {"appendonly", c.owner.peers().status().durability ? "yes" : "no"},
         {"databases", "1"},
-        {"latency-monitor-threshold", "0"},
-        {"latency-tracking", "no"},
         {"maxclients", std::to_string(c.owner.traffic().clients_max)},
         {"maxmemory", std::to_string(c.owner.options().memory_max)},
         {"maxmemory-policy", std::string(eviction_policy(c))},
         {"proto-max-bulk-len", std::to_string(largest_value(c.owner.options().memory_max))},
         {"save", ""},
-        {"slowlog-log-slower-than", std::to_string(c.owner.slow_requests().threshold().count())},
-        {"slowlog-max-len", std::to_string(c.owner.slow_requests().length_max())},
     };
     std::ranges::move(c.owner.access().settings(), std::back_inserter(settings));
     std::erase_if(settings, [&](const auto& each) {
@@ -465,15 +367,6 @@ void run_info(call& c) {
         ::getrusage(RUSAGE_SELF, &used);
         text += line("used_cpu_sys", seconds(used.ru_stime));
         text += line("used_cpu_user", seconds(used.ru_utime));
-    }
-    if (section("Commandstats")) {
-        text += c.owner.stats().describe_commands();
-    }
-    if (section("Errorstats")) {
-        text += c.owner.stats().describe_errors();
-    }
-    if (section("Refusals")) {
-        text += c.owner.stats().describe_refusals();
     }
     if (section("Cluster")) {
         text += line("cluster_enabled", 0U);

@@ -1,7 +1,6 @@
 #include <peer/commands/transaction.hpp>
 
 #include <peer/commands/command.hpp>
-#include <peer/protocol/scope_guard.hpp>
 
 #include <fmt/format.h>
 
@@ -44,19 +43,6 @@ namespace {
 /// A block of this size is sent at once, since several of them could add up to more than an atomic batch holds.
 constexpr std::size_t large_block_bytes = 1024UL * 1024;
 
-/// The other peers do not know this peer's users, so the whole block is checked before it is sent to them.
-void authorize_whole_block(call& c, const transaction& block) {
-    const scope_guard at_end([&c] { c.client.runs_block = false; });
-    c.client.runs_block = true;
-    try {
-        block.for_each(
-            [&](std::span<const std::string_view> request) { c.owner.authorize_queued(c.client, request); });
-    } catch (const command_error& refused) {
-        c.client.watched.clear();
-        refuse(std::string("EXECABORT Transaction discarded because of: ") + refused.what());
-    }
-}
-
 } // namespace
 
 void run_multi(call& c) {
@@ -86,7 +72,6 @@ void run_exec(call& c) {
         block->keys() == key_kind::consensus || (has_watched && block->keys() == key_kind::none);
     const bool is_placed = block->keys() == key_kind::placed && !has_watched;
     if ((is_consensus || is_placed) && !block->has_failed() && !block->is_too_large()) {
-        authorize_whole_block(c, *block);
         c.client.raft_block = std::move(block);
         c.then.what = is_placed ? outcome::kind::place : outcome::kind::agree;
         return;
@@ -113,7 +98,6 @@ void run_exec(call& c) {
     });
     c.owner.expect_writable_size(bytes, "EXECABORT");
     c.reply.array(block->size());
-    c.client.block_budget = {};
     c.client.runs_block = true;
     block->for_each(
         [&](std::span<const std::string_view> request) { c.owner.run_queued(c.client, request, c.reply); });

@@ -1,14 +1,13 @@
 #include <peer/config/access_flags.hpp>
 
-#include <peer/commands/acl_file.hpp>
 #include <peer/config/config_file.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
+#include <peer/protocol/glob.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <chrono>
 #include <filesystem>
@@ -115,15 +114,13 @@ void access_flags::add_to(CLI::App& app) {
         bind_number(app, name, value, help, format)->capture_default_str();
     };
     add("--requirepass-file", password_file_,
-        "A file with the password of the default user; during a rotation, with a second one on the next "
-        "line");
+        "A file with the password of clients; during a rotation, with a second one on the next line");
     // Configuration files are often shared, and their permissions are not checked.
     add("--requirepass", password_,
         "That password itself, for experiments: all users of the machine can see it. Not allowed in --config")
         ->configurable(false);
-    add("--aclfile", acl_file_, "A file with users and their permissions, in Redis's format");
     add("--protected-mode", protected_mode_,
-        "While the default user needs no password, accept clients only over loopback and Unix sockets")
+        "Without a password, accept clients only over loopback and Unix sockets")
         ->check(CLI::IsMember({"yes", "no"}))
         ->capture_default_str();
     CLI::Option* const socket =
@@ -133,9 +130,6 @@ void access_flags::add_to(CLI::App& app) {
         ->type_name(integer_or_text)
         ->capture_default_str()
         ->needs(socket);
-    add("--resp-advertise", advertised_address_,
-        "HOST:PORT that SENTINEL names to clients; by default, the address at which they have connected. "
-        "Port 0 replaces only the host");
     CLI::Option* const port = add("--tls-port", tls_ports_,
                                   "[ADDRESS:]PORT at which clients can connect with TLS; may be repeated. "
                                   "Without an address, uses those of --resp")
@@ -161,15 +155,8 @@ void access_flags::add_to(CLI::App& app) {
 
 void access_flags::apply(const CLI::App& app, peer_options& made) const {
     apply_addresses(app, made.ports);
-    if (app.count("--resp-advertise") > 0) {
-        try {
-            made.advertised_address = net::host_and_port::parse(advertised_address_);
-        } catch (const std::system_error& e) {
-            throw std::runtime_error(std::string("--resp-advertise: ") + e.what());
-        }
-    }
     apply_tls(app, made);
-    apply_users(app, made);
+    apply_passwords(app, made);
     made.access.is_protected = protected_mode_ == "yes";
     made.access.settings = {{"port", first_port_of(made.ports.plain)},
                             {"tls-auth-clients", client_certificates_},
@@ -277,41 +264,17 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
     made.warn_if_exposed(key_file_);
 }
 
-void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
-    // Redis ignores a password beside an ACL file, and may then be open to everybody.
-    if (app.count("--requirepass") + app.count("--requirepass-file") + app.count("--aclfile") > 1) {
-        throw std::runtime_error(
-            "expected only one of --requirepass, --requirepass-file and --aclfile. In an ACL file, "
-            "the line 'user default on >PASSWORD ~* &* +@all' sets the password");
-    }
-    if (app.count("--aclfile") > 0) {
-        const std::string text = read_flag_file("--aclfile", acl_file_, acl_file_bytes_max);
-        try {
-            made.access.users = parse_acl_file(text);
-        } catch (const std::runtime_error& e) {
-            throw std::runtime_error(fmt::format("--aclfile: {}: {}", acl_file_, e.what()));
-        }
-        made.access.acl_file = acl_file_;
-        made.warn_if_exposed(acl_file_);
-        if (std::ranges::find(made.access.users, default_user_name, &acl_user::name) ==
-            made.access.users.end()) {
-            made.announce(net::log_level::warning, "default_user_open",
-                          acl_file_ +
-                              " has no line for the user 'default', so clients may do anything without a "
-                              "password: add 'user default off'");
-        }
-        return;
+void access_flags::apply_passwords(const CLI::App& app, peer_options& made) const {
+    if (app.count("--requirepass") + app.count("--requirepass-file") > 1) {
+        throw std::runtime_error("expected only one of --requirepass and --requirepass-file");
     }
     if (app.count("--requirepass") > 0) {
         check_password("--requirepass", password_);
-        made.access.users.push_back(make_default_user(password_));
+        made.access.passwords = {password_};
     } else if (app.count("--requirepass-file") > 0) {
-        const std::vector<std::string> passwords = read_passwords("--requirepass-file", password_file_);
+        made.access.passwords = read_passwords("--requirepass-file", password_file_);
         made.warn_if_exposed(password_file_);
-        acl_user& user = made.access.users.emplace_back(make_default_user(passwords.front()));
-        if (passwords.size() > 1) {
-            const std::string rule = ">" + passwords.back();
-            user.apply(std::array{std::string_view(rule)});
+        if (made.access.passwords.size() > 1) {
             // The second line may also be the short end of one long password that base64 has wrapped.
             made.announce(net::log_level::warning, "two_passwords",
                           password_file_ + " has two lines, and each is accepted as a password: remove the "

@@ -29,7 +29,7 @@ public:
 private:
     void apply_addresses(const CLI::App& app, port_options& ports) const;
     void apply_tls(const CLI::App& app, peer_options& made) const;
-    void apply_users(const CLI::App& app, peer_options& made) const;
+    void apply_passwords(const CLI::App& app, peer_options& made) const;
 
     std::vector<std::string> tls_ports_;
     std::string certificate_file_;
@@ -43,10 +43,8 @@ private:
     std::size_t handshakes_max_ = server_options().handshakes_max;
     std::string unix_socket_;
     std::string unix_permissions_ = "700";
-    std::string advertised_address_;
     std::string password_;
     std::string password_file_;
-    std::string acl_file_;
     std::string protected_mode_ = "yes";
 };
 

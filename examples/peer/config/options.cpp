@@ -163,30 +163,6 @@ CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression
                        available);
 }
 
-void add_script_flags(CLI::App& app, peer_options& made) {
-    app.add_option_function<std::vector<std::string>>(
-        "--script-overwrite-prefix",
-        [&made](const std::vector<std::string>& list) {
-            made.script_overwrite_prefixes = key_prefixes(list);
-        },
-        "Scripts may overwrite and delete the ordinary keys that begin with this text; may be repeated. "
-        "Never use it for locks");
-    bind_number(app, "--script-steps-max", made.scripts.steps_max,
-                "Lua instructions after which a script is stopped", whole_number{1000, 1'000'000'000'000})
-        ->capture_default_str();
-    bind_number(
-        app, "--script-time-max", made.scripts.time_max,
-        "Milliseconds of CPU time after which a script is stopped. The peer does nothing else meanwhile",
-        whole_number{10, 60'000})
-        ->capture_default_str();
-    bind_number(app, "--script-memory-max", made.scripts.memory_max,
-                "Bytes that a running script may allocate", whole_number{1 << 20, 1 << 30})
-        ->capture_default_str();
-    bind_number(app, "--script-cache-bytes", made.scripts.cache_bytes_max,
-                "Limit on the memory of all cached scripts", whole_number{65'536, 1 << 30})
-        ->capture_default_str();
-}
-
 void add_placement_flags(CLI::App& app, peer_options& made) {
     CLI::Option* const prefix = app.add_option_function<std::vector<std::string>>(
         "--placed-prefix",
@@ -486,7 +462,6 @@ parsed_options parse_options(int argc, char** argv) {
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
     add_placement_flags(app, made);
-    add_script_flags(app, made);
     bind_number(app, "--client-keepalive", made.client_keepalive,
                 "Seconds of silence after which a client is probed. If it does not answer within the same "
                 "time, it "

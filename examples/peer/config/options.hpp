@@ -73,12 +73,9 @@ struct peer_options {
     key_prefixes consensus_prefixes = executor_options().consensus_prefixes;
     placed_settings placed;
     std::string zone;
-    script_limits scripts;
-    key_prefixes script_overwrite_prefixes;
     std::chrono::seconds client_keepalive{300};
     server_options clients;
     port_options ports;
-    std::optional<phoenix::net::host_and_port> advertised_address; ///< see executor_options
     access_options access;
 
     [[nodiscard]] phoenix::replication::node_options to_node_options() const;

@@ -4,7 +4,6 @@
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/pubsub_commands.hpp>
-#include <peer/consensus/raft_draft.hpp>
 #include <peer/consensus/raft_time.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
@@ -28,9 +27,6 @@ constexpr std::size_t deferred_bytes_max = 16UL * 1024;
 
 /// A read goes through the log only if the request and its estimated reply are smaller than this.
 constexpr std::size_t logged_read_bytes_max = 128UL * 1024;
-
-/// The assumed size of the reply of a script. Most are tiny, but any can reach `raft_reply_bytes_max`.
-constexpr std::size_t script_reply_bytes = 128UL * 1024;
 
 /// A bound on the framing of a string, in a command or a reply.
 constexpr std::size_t string_overhead = 16;
@@ -114,9 +110,6 @@ void reply_outcome(const replication::result<raft::receipt>& found, reply_writer
 }
 
 std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
-    if (what.handler == run_eval) {
-        return script_reply_bytes;
-    }
     if (!returns_values(what, request)) {
         return 0;
     }
@@ -144,10 +137,6 @@ bool raft_connection::can_overlap(arguments request) const {
         return what->name == "exec" ? client_.block->keys() == key_kind::consensus
                                     : !what->has(command_flag::immediate);
     }
-    if (what->handler == run_eval) {
-        const auto first = static_cast<std::size_t>(what->first_key);
-        return what->end_of_keys(request) > first && run_.is_consensus_key(request[first]);
-    }
     if (what->first_key != 1 || what->raft_handler == nullptr || !run_.is_consensus_key(request[1])) {
         return what->name == "multi";
     }
@@ -173,8 +162,7 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply, tim
         const command& what = *client_.last;
         if (what.name == "watch") {
             co_await watch(request, reply);
-        } else if (what.name == "exec" || what.handler == run_eval || what.has(command_flag::write) ||
-                   owes_replies()) {
+        } else if (what.name == "exec" || what.has(command_flag::write) || owes_replies()) {
             co_await propose(what, request);
         } else {
             co_await read(request, reply, share);
@@ -186,9 +174,8 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply, tim
 
 raft_request raft_connection::build(const command& what, arguments request, std::size_t& reply_bytes) {
     raft_request wanted{client_.protocol};
-    raft_request_builder builder(run_, client_, wanted);
     const auto add = [&](const command& added, arguments each) {
-        builder.add(added, each);
+        wanted.add(each);
         reply_bytes += estimate_reply(added, each);
         has_copied_ = has_copied_ || copies_values(added);
     };
@@ -222,10 +209,6 @@ net::task<std::vector<std::byte>> raft_connection::upload(std::vector<std::byte>
 }
 
 net::task<> raft_connection::propose(const command& what, arguments request) {
-    std::vector<const command*> block;
-    if (client_.raft_block != nullptr) {
-        client_.raft_block->for_each([&block](arguments each) { block.push_back(find_command(each[0])); });
-    }
     std::size_t reply_bytes = 0;
     raft_request wanted = build(what, request, reply_bytes);
     if (node_.admin().is_time_provisional() && has_timed_command(wanted)) {
@@ -239,7 +222,7 @@ net::task<> raft_connection::propose(const command& what, arguments request) {
     }
     command_bytes_ += bytes;
     reply_bytes_ += reply_bytes;
-    proposed_.push_back({deferred_.size(), what.has(command_flag::read_only), &what, std::move(block)});
+    proposed_.push_back({deferred_.size(), what.has(command_flag::read_only)});
     pipeline_.push(std::move(encoded));
     require_catch_up();
 }
@@ -267,7 +250,6 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
         } catch (...) {
             reply_failure(reply, begin, describe_raft_failure);
         }
-        run_.stats().count_reply(*proposed_.front().what, reply.since(begin), proposed_.front().block);
         proposed_.pop_front();
     }
     if (proposed_.empty() && deferred_sent_ == deferred_.size()) {

@@ -41,9 +41,6 @@ public:
     /// True while reply_next() has something to write. The caller must then write other replies to deferred().
     [[nodiscard]] bool owes_replies() const noexcept { return !proposed_.empty() || deferred_.size() > 0; }
 
-    /// The number of proposals whose replies are owed.
-    [[nodiscard]] std::size_t owed_requests() const noexcept { return proposed_.size(); }
-
     /// Replies such as QUEUED, which are complete but follow that of a proposal.
     [[nodiscard]] reply_writer& deferred() noexcept { return deferred_; }
 
@@ -66,9 +63,6 @@ private:
         /// The size of `deferred_` when the request was proposed.
         std::size_t deferred_before;
         bool is_read;
-        const command* what;
-        /// For EXEC, the queued commands.
-        std::vector<const command*> block;
     };
 
     [[nodiscard]] net::task<> read(arguments request, reply_writer& reply, time_share::user* share);

@@ -165,7 +165,7 @@ net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) 
 }
 
 net::task<> raft_frontend::raise_revisions(std::string_view floor, reply_writer& reply) {
-    // Revisions never fall, so a number near an overflow could not be taken back. Lua and JavaScript count exactly up to
+    // Revisions never fall, so a number near an overflow could not be taken back. JavaScript counts exactly up to
     // 2^53, and half of that range stays free.
     constexpr std::int64_t floor_max = std::int64_t{1} << 52;
     const std::int64_t number = parse_integer(floor).value_or(-1);

@@ -2,7 +2,6 @@
 
 #include <phoenix/replication/unstable.hpp>
 
-#include <peer/consensus/raft_draft.hpp>
 #include <peer/protocol/scope_guard.hpp>
 
 #include <algorithm>
@@ -131,10 +130,6 @@ raft_request raft_keys::raise_request(raft::log_index floor) {
     raft_request request;
     request.commands.push_back({std::string(raise_command_name), std::to_string(floor.value)});
     return request;
-}
-
-std::unique_ptr<raft::draft> raft_keys::begin_draft() const {
-    return run_ != nullptr ? std::make_unique<raft_draft>(*this, *run_) : nullptr;
 }
 
 void raft_keys::snapshot(crdt::byte_writer& out) const {

@@ -22,15 +22,6 @@ public:
     /// Runs a read outside the log. It does not see the keys that have expired at the cluster time `now`.
     void read(std::span<const std::string_view> request, std::chrono::microseconds now, reply_writer& reply);
 
-    /// Lets this peer evaluate scripts when it leads. `run` must be alive while the group is running.
-    void run_scripts_with(executor& run) noexcept { run_ = &run; }
-
-    [[nodiscard]] bool needs_draft(std::span<const std::byte> data) const noexcept override {
-        return has_scripts(data);
-    }
-
-    [[nodiscard]] std::unique_ptr<raft::draft> begin_draft() const override;
-
     [[nodiscard]] const raft_uploads& uploads() const noexcept { return uploads_; }
 
     /// Returns a request after which all new revisions exceed `floor`. Clients cannot send it.
@@ -50,14 +41,13 @@ private:
     [[nodiscard]] std::string apply_request(const raft_request& wanted);
 
     raft_uploads uploads_;
-    executor* run_ = nullptr;
     /// 0 except during read().
     std::chrono::microseconds read_at_{0};
     /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
     std::uint64_t revision_offset_ = 0;
 };
 
-/// Runs a command. Errors become the reply. Only raft_keys::apply() and a raft_draft may run a command that changes keys.
+/// Runs a command. Errors become the reply. Only raft_keys::apply() may run a command that changes keys.
 void run_raft(raft_call c);
 
 } // namespace resp

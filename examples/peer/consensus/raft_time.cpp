@@ -4,7 +4,6 @@
 #include <phoenix/replication/error.hpp>
 
 #include <peer/commands/command.hpp>
-#include <peer/commands/script_commands.hpp>
 
 #include <algorithm>
 #include <array>
@@ -36,7 +35,7 @@ bool needs_time(std::span<const std::string_view> request) {
     }
     constexpr std::array<std::string_view, 9> others{"expire", "expireat", "pexpire", "pexpireat", "psetex",
                                                      "pttl",   "setex",    "time",    "ttl"};
-    return what->handler == run_eval || std::ranges::binary_search(others, what->name);
+    return std::ranges::binary_search(others, what->name);
 }
 
 net::task<> until_time_confirmed(const replication::node* node) {

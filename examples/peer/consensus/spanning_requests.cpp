@@ -171,7 +171,6 @@ private:
     }
 
     void write_string(const auto* value) {
-        call_.owner.stats().count_lookup(type_of(value) == redis_value::type::string);
         type_of(value) == redis_value::type::string ? write_scalar(call_.reply, value->string())
                                                     : call_.reply.null();
     }
@@ -554,7 +553,6 @@ net::task<> answer_spanning(raft::group group, const raft_keyspace& keys, placed
         reply_failure(request.reply, begin, [](const std::system_error& e) {
             return cluster_down(std::string("this request also covers consensus keys: ") + e.what());
         });
-        request.owner.stats().count_reply(*request.client.last, request.reply.since(begin));
     }
 }
 

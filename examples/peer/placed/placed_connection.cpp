@@ -4,9 +4,7 @@
 #include <phoenix/net/when_all.hpp>
 
 #include <peer/commands/command.hpp>
-#include <peer/commands/pubsub_commands.hpp>
 #include <peer/consensus/raft_connection.hpp>
-#include <peer/consensus/raft_draft.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <algorithm>
@@ -30,10 +28,8 @@ constexpr std::size_t owed_bytes_max = 256UL * 1024;
     if (what.has(command_flag::deny_oom)) {
         return replication::operation_kind::update;
     }
-    // The replica applies its memory limit to each command of a script.
-    const bool has_effects =
-        what.has(command_flag::write) || what.handler == run_publish || what.name == "eval";
-    return has_effects ? replication::operation_kind::shrink : replication::operation_kind::query;
+    return what.has(command_flag::write) ? replication::operation_kind::shrink
+                                         : replication::operation_kind::query;
 }
 
 [[nodiscard]] replication::operation_kind operation_kind_of(const raft_request& wanted) {
@@ -87,7 +83,7 @@ constexpr std::size_t owed_bytes_max = 256UL * 1024;
 void placed_connection::accept(arguments request, reply_writer& reply) {
     const command& what = *client_.last;
     ++requests_;
-    // Blocks and scripts need the preparations of gather().
+    // Blocks need the preparations of gather().
     if (client_.raft_block == nullptr && what.raft_handler != nullptr &&
         try_here(shard_of(request[static_cast<std::size_t>(what.first_key)]), what, request, reply)) {
         return;
@@ -97,7 +93,6 @@ void placed_connection::accept(arguments request, reply_writer& reply) {
         gather(what, request, reply);
     } catch (...) {
         reply_failure(reply, begin, describe_error);
-        run_.stats().count_reply(what, reply.since(begin));
     }
 }
 
@@ -123,15 +118,14 @@ bool placed_connection::try_here(std::uint32_t shard, const command& what, argum
 
 void placed_connection::gather(const command& what, arguments request, const reply_writer& reply) {
     raft_request wanted{client_.protocol};
-    raft_request_builder builder(run_, client_, wanted);
     std::uint32_t shard = 0;
     if (const std::unique_ptr<transaction> block = std::move(client_.raft_block)) {
         wanted.is_block = true;
-        block->for_each([&builder](arguments each) { builder.add(*find_command(each[0]), each); });
+        block->for_each([&wanted](arguments each) { wanted.add(each); });
         shard = shard_of(block->placed_key());
         owed_bytes_ += block->held_bytes();
     } else {
-        builder.add(what, request);
+        wanted.add(request);
         shard = shard_of(request[static_cast<std::size_t>(what.first_key)]);
     }
     owed_bytes_ += size_of(request) + (owes_replies() ? deferred().size() : 0);
@@ -159,7 +153,6 @@ net::task<> placed_connection::reply_next(reply_writer& reply) {
         reply.raw(*next.answer);
     } catch (...) {
         reply_failure(reply, begin, describe_error);
-        run_.stats().count_reply(*next.what, reply.since(begin));
     }
     reply.take_messages(next.following);
     owed_.pop_front();
@@ -236,9 +229,8 @@ std::vector<placed_connection::owed_reply*> placed_connection::next_series(std::
 
 void placed_connection::distribute(response found, std::span<owed_reply* const> series) {
     if (!found.is_from_replica) {
-        // The errors of commands, in contrast, count in the statistics of the replica.
         for (owed_reply* const each : series) {
-            run_.stats().count_reply(*each->what, each->answer.emplace(found.bytes));
+            each->answer = found.bytes;
         }
     } else if (series.size() == 1) {
         series.front()->answer = std::move(found.bytes);

@@ -43,8 +43,6 @@ public:
     /// True while reply_next() has something to write. The caller must then write other replies to deferred().
     [[nodiscard]] bool owes_replies() const noexcept { return !owed_.empty(); }
 
-    [[nodiscard]] std::size_t owed_requests() const noexcept { return owed_.size(); }
-
     /// Replies that are complete, but follow the last one that is owed. Precondition: owes_replies().
     [[nodiscard]] reply_writer& deferred() noexcept { return owed_.back().following; }
 

@@ -34,8 +34,13 @@ enum class command_flag : std::uint8_t {
     return a | static_cast<unsigned>(b);
 }
 
-/// A value of command::last_key: the argument before the first key is the number of keys, as in EVAL.
+/// A value of command::last_key: the argument before the first key is the number of keys, as in SINTERCARD.
 inline constexpr int counted_keys = -2;
+
+/// True if a request with this number of arguments, including the name, is valid for a command::arity.
+[[nodiscard]] constexpr bool fits_arity(int arity, std::size_t count) noexcept {
+    return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
+}
 
 struct command {
     /// In lower case.
@@ -73,9 +78,7 @@ struct command {
     }
 
     /// `count` includes the name.
-    [[nodiscard]] bool accepts(std::size_t count) const noexcept {
-        return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
-    }
+    [[nodiscard]] bool accepts(std::size_t count) const noexcept { return fits_arity(arity, count); }
 
     /// Returns the position behind the last key of an accepted request; `first_key` if it counts no keys, or if its
     /// count is invalid. Precondition: `first_key` is not 0.

@@ -3,6 +3,7 @@
 
 #include <phoenix/replication/pubsub.hpp>
 
+#include <string>
 #include <string_view>
 
 namespace resp {
@@ -15,5 +16,8 @@ using phoenix::replication::matches_glob;
 [[nodiscard]] constexpr char to_lower(char c) noexcept {
     return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
 }
+
+/// Returns the text with its ASCII letters in lower case.
+[[nodiscard]] std::string lower_case(std::string_view text);
 
 } // namespace resp

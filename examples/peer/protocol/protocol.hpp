@@ -264,12 +264,6 @@ public:
     /// The replies, without insertions().
     [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }
 
-    /// Returns the replies behind the first `size` bytes; nothing if a shared value is among them.
-    [[nodiscard]] std::string_view since(std::size_t size) const {
-        const bool has_shared = !insertions_.empty() && insertions_.back().at + inserted_bytes_ > size;
-        return has_shared ? std::string_view() : std::string_view(bytes_).substr(size - inserted_bytes_);
-    }
-
     /// The shared values, and their positions in bytes().
     [[nodiscard]] std::span<const crdt::byte_rope::insertion> insertions() const noexcept {
         return insertions_;

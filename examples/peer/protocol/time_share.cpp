@@ -28,11 +28,9 @@ void time_share::begin() noexcept {
     is_used_up_ = false;
 }
 
-net::monotonic_time time_share::read_clock() noexcept {
-    const net::monotonic_time now = loop_.backend().now();
+void time_share::read_clock() noexcept {
     untimed_units_ = 0;
-    is_used_up_ = now >= ends_;
-    return now;
+    is_used_up_ = loop_.backend().now() >= ends_;
 }
 
 } // namespace resp

@@ -8,7 +8,7 @@
 //   share.spend(units);
 //
 // Once the share is used up, clients wait in a line for later turns. A few quick requests of each client may pass the
-// line, so that a GET does not wait for the scripts of all other clients. Not thread-safe.
+// line, so that a GET does not wait for the long commands of all other clients. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -59,9 +59,6 @@ public:
             }
         }
 
-        /// Returns the time, for measuring a request. This accounts for all work so far, so it replaces spend().
-        [[nodiscard]] net::monotonic_time read_clock() noexcept { return all_.read_clock(); }
-
         /// Counts input or output. The size of a reply is not known in advance, so it limits the next requests instead.
         void spend_bytes(std::size_t bytes) noexcept {
             if (const std::size_t units = bytes / bytes_a_unit; units > 0) {
@@ -92,7 +89,7 @@ private:
     }
 
     void begin() noexcept;
-    net::monotonic_time read_clock() noexcept;
+    void read_clock() noexcept;
 
     net::loop& loop_;
     /// Only the client with the permit wakes up in each turn.

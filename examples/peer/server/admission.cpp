@@ -57,7 +57,7 @@ std::string admission::try_to_admit(const net::endpoint& address, net::loop& her
     if (!is_local_client(address) && run_.access().refuses_remote_clients()) {
         here.log(net::log_level::warning, "resp.server", "protected_mode",
                  "refused client " + address.to_string() +
-                     " in protected mode: give the default user a password, or use --protected-mode no");
+                     " in protected mode: use --requirepass-file, or --protected-mode no");
         ++protected_refusals_;
         return fmt::format("-{}\r\n", protected_mode_error);
     }

@@ -8,7 +8,6 @@
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include <peer/commands/acl_file.hpp>
 #include <peer/protocol/scope_guard.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <peer/server/linger.hpp>
@@ -70,6 +69,12 @@ constexpr std::size_t ahead_bytes_max = 256UL * 1024;
     return what == nullptr || what->is_quick() ? request.size() : time_share::timed_units;
 }
 
+/// Like units_of(), after MULTI. Most requests are then only queued, but even DISCARD takes as long as the block is large.
+[[nodiscard]] std::size_t units_in_block(const command* what,
+                                         std::span<const std::string_view> request) noexcept {
+    return what != nullptr && what->has(command_flag::immediate) ? time_share::timed_units : request.size();
+}
+
 [[nodiscard]] const command* command_of(std::span<const std::string_view> request) noexcept {
     return request.empty() ? nullptr : find_command(request[0]);
 }
@@ -120,14 +125,12 @@ client_connection::client_connection(server_state& all, net::loop& here, client_
       reply_(2, all.options.backlog_bytes_max) {
     reply_.share_large_values();
     state_.large = &requests_.large();
-    state_.local_address = peer.socket().local_endpoint();
     // The client of a Unix socket has no address. Redis shows the path of the socket instead.
-    state_.address =
-        address.is_unix() ? std::string(state_.local_address.unix_name()) + ":0" : address.to_string();
-    state_.login.is_remote = !is_local_client(address);
+    state_.address = address.is_unix() ? std::string(peer.socket().local_endpoint().unix_name()) + ":0"
+                                       : address.to_string();
     state_.login.source = client_source(address);
     state_.login.disconnect = [this] {
-        abort("its user was deleted, or has lost a channel");
+        abort("another client has sent CLIENT KILL");
     };
     state_.on_message = std::bind_front(&client_connection::message_arrived, this);
     seat_.emplace(all.entrance.unauthenticated(), state_.login.source, here.now(), [this, address] {
@@ -182,7 +185,7 @@ net::task<> client_connection::talk(net::scope& senders) {
         if (has_stalled) [[unlikely]] {
             constexpr std::string_view why = "a large request or block has stalled, and its memory is needed";
             warn("stalled_request", fmt::format("disconnecting client {}: {}", state_.address, why));
-            reply_last_error(fmt::format("ERR closing the connection: {}", why));
+            reply_.error(fmt::format("ERR closing the connection: {}", why));
             break;
         }
         if (data.empty()) {
@@ -293,7 +296,7 @@ net::task<bool> client_connection::execute() {
             co_return co_await flush();
         }
         if (next == request_parser::outcome::error) {
-            reply_last_error("ERR " + requests_.error());
+            reply_.error("ERR " + requests_.error());
             co_return false;
         }
         if (is_ahead()) [[unlikely]] {
@@ -315,20 +318,10 @@ net::task<bool> client_connection::execute() {
             take_messages();
         }
         all_.run.prefetch(requests_.fresh());
-        if (state_.block == nullptr) {
-            timer_.begin(what, units, !has_executed);
-        } else if (what != nullptr && what->has(command_flag::immediate)) {
-            // Even DISCARD takes as long as the block is large.
-            timer_.begin(what, time_share::timed_units, !has_executed);
-        } else {
-            timer_.begin(nullptr, request.size(), !has_executed);
-        }
+        const std::size_t spent = state_.block == nullptr ? units : units_in_block(what, request);
         const outcome done = all_.run.execute(state_, what, request, next_reply());
         if (raft_ != nullptr && done.what != outcome::kind::agree) {
             raft_->require_catch_up();
-        }
-        if (done.what != outcome::kind::done) {
-            timer_.note(done.what);
         }
         if (done.what == outcome::kind::place) {
             placed()->accept(request, next_reply());
@@ -338,7 +331,8 @@ net::task<bool> client_connection::execute() {
                 co_return false;
             }
         }
-        timer_.end(request, owed_requests());
+        const bool has_waited = done.what != outcome::kind::done && done.what != outcome::kind::place;
+        time_.spend(has_waited ? time_share::timed_units : spent);
         if (reply_.size() >= flush_bytes) {
             const bool has_room = co_await flush();
             if (!has_room) {
@@ -371,8 +365,8 @@ net::task<bool> client_connection::finish_request(outcome done) {
 bool client_connection::apply_login() {
     client_login& login = state_.login;
     login.has_changed = false;
-    requests_.set_anonymous(login.user->is_anonymous());
-    if (!login.user->is_anonymous()) {
+    requests_.set_anonymous(!login.is_authenticated);
+    if (login.is_authenticated) {
         seat_.reset();
     }
     return !login.is_revoked;
@@ -383,17 +377,6 @@ net::task<bool> client_connection::answer(const outcome& asked) {
     if (!has_room) {
         co_return false;
     }
-    const reply_writer& reply = next_reply();
-    const std::size_t begin = reply.size();
-    const bool goes_on = co_await await_reply(asked);
-    // Spanning requests run partly in an executor, and so count their own replies.
-    if (goes_on && asked.what != outcome::kind::span) {
-        all_.run.stats().count_reply(*state_.last, reply.since(begin));
-    }
-    co_return goes_on;
-}
-
-net::task<bool> client_connection::await_reply(const outcome& asked) {
     switch (asked.what) {
     case outcome::kind::agree:
     case outcome::kind::span:
@@ -402,11 +385,6 @@ net::task<bool> client_connection::await_reply(const outcome& asked) {
     case outcome::kind::visit: {
         const auto permit = co_await all_.visits.acquire();
         co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
-        co_return true;
-    }
-    case outcome::kind::acl_file: {
-        const auto permit = co_await all_.acl_file.acquire();
-        co_await answer_acl_file(all_.run, state_, requests_.arguments(), reply_);
         co_return true;
     }
     case outcome::kind::login:
@@ -425,7 +403,7 @@ net::task<bool> client_connection::await_reply(const outcome& asked) {
 
 std::size_t client_connection::request_bytes() const noexcept {
     // Requests before a login do not count, since they could otherwise make other clients wait.
-    if (state_.login.user->is_anonymous()) {
+    if (!state_.login.is_authenticated) {
         return 0;
     }
     const std::size_t held = requests_.held_bytes();
@@ -510,7 +488,6 @@ net::task<bool> client_connection::admit_large() {
                               requests_.limits().value_bytes_max, oversized)
                 : "OOM command not allowed: this request is too large for the memory "
                   "that is left below 'maxmemory'.";
-        all_.run.stats().count_rejection({}, error);
         next_reply().error(error);
         fail_block();
     }
@@ -598,7 +575,6 @@ net::task<bool> client_connection::finish_proposals(request_parser::outcome& nex
     while (may_read && next == request_parser::outcome::more && requests_.held_bytes() > 0 &&
            requests_.held_bytes() < long_request_bytes) {
         const auto first = co_await net::when_any(read_ahead(), watching_presence(raft_->reply_next(reply_)));
-        timer_.settle(owed_requests());
         may_read = first.index() == 0 && std::get<0>(first) && raft_->owes_replies();
         next = requests_.next();
     }
@@ -621,7 +597,6 @@ net::task<bool> client_connection::write_owed(Debtor& debtor) {
             co_await wait_for_reader();
         }
         co_await watching_presence(debtor.reply_next(reply_));
-        timer_.settle(owed_requests());
     }
     co_return !state_.login.is_revoked;
 }
@@ -824,8 +799,7 @@ net::task<bool> client_connection::commit() {
         co_return true;
     }
     reply_.clear();
-    reply_last_error("ERR closing the connection: it is unknown whether its last writes are on disk: " +
-                     failure);
+    reply_.error("ERR closing the connection: it is unknown whether its last writes are on disk: " + failure);
     co_return false;
 }
 
@@ -965,7 +939,7 @@ bool client_connection::let_replies_wait() {
         warn("anonymous_replies", "disconnecting client " + state_.address +
                                       ": it has not authenticated, and leaves its replies unread");
         reply_.clear();
-        reply_last_error("NOAUTH Authentication required.");
+        reply_.error("NOAUTH Authentication required.");
         return false;
     }
     push(reply_.bytes(), reply_.insertions());
@@ -989,7 +963,7 @@ bool client_connection::let_replies_wait() {
     if (is_full() || all.is_full()) {
         const std::string why = fmt::format("{} bytes of replies are unread", bytes());
         warn("too_many_replies", fmt::format("disconnecting client {}: {}", state_.address, why));
-        reply_last_error("ERR closing the connection: " + why);
+        reply_.error("ERR closing the connection: " + why);
         return false;
     }
     return true;
@@ -1003,11 +977,6 @@ net::task<> client_connection::wait_for_reader() {
         timeout.set(sent_at_ + pause_max);
         co_await has_sent_.wait();
     }
-}
-
-void client_connection::reply_last_error(std::string_view text) {
-    all_.run.stats().count_rejection({}, text);
-    reply_.error(text);
 }
 
 void client_connection::warn(std::string_view key, const std::string& text) const {

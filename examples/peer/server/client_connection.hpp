@@ -72,7 +72,6 @@ private:
     /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be
     /// closed.
     net::task<bool> answer(const outcome& asked);
-    net::task<bool> await_reply(const outcome& asked);
     /// Answers or proposes a request that needs the Raft group.
     net::task<> agree(outcome::kind what);
 
@@ -85,11 +84,6 @@ private:
 
     [[nodiscard]] bool owes_placed_replies() const noexcept {
         return placed_ != nullptr && placed_->owes_replies();
-    }
-
-    [[nodiscard]] std::size_t owed_requests() const noexcept {
-        return (raft_ != nullptr ? raft_->owed_requests() : 0) +
-               (placed_ != nullptr ? placed_->owed_requests() : 0);
     }
 
     /// The writer for the reply to the current request.
@@ -179,8 +173,6 @@ private:
     void abort(const char* why);
     /// Like abort(), but also keeps further requests from being executed until then.
     void revoke(const char* why);
-    /// Writes and counts the error with which the connection is closed.
-    void reply_last_error(std::string_view text);
     void warn(std::string_view key, const std::string& text) const;
 
     server_state& all_;
@@ -199,7 +191,6 @@ private:
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;
     time_share::user time_{all_.time};
-    request_timer timer_{loop_, time_, all_.durations, all_.run.slow_requests(), state_};
     /// Empty unless the request in progress, together with the block, is large.
     request_pool::reservation room_{all_.requests};
     /// The time that the client has taken for its last `received_bytes_`, which stay below `progress_bytes`.

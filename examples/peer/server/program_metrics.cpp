@@ -13,32 +13,12 @@ namespace {
 using replication::telemetry::metric_writer;
 
 void write_server_metrics(metric_writer& out, executor& run) {
-    out.counter("phoenix_resp_commands_total", "Commands that were executed.").add(run.stats().calls());
-    auto errors = out.counter("phoenix_resp_errors_total", "Error replies, also inside blocks and scripts.");
-    for (std::size_t index = 0; index < error_codes.size(); ++index) {
-        errors.add({{"code", std::string(error_codes[index])}}, run.stats().errors()[index]);
-    }
-    auto refusals =
-        out.counter("phoenix_resp_refused_commands_total", "Error replies except LOADING and NOSCRIPT.");
-    for (const auto& [kind, count] : run.stats().refusals()) {
-        refusals.add({{"command", kind.first}, {"reason", kind.second}}, count);
-    }
-    auto scripts = out.counter("phoenix_resp_refused_scripts_total",
-                               "Commands of scripts that were refused because their keys need a flag.");
-    for (const auto& [prefix, refused] : run.stats().refused_scripts()) {
-        scripts.add({{"prefix", prefix}}, refused.count);
-    }
-    out.counter("phoenix_resp_slow_commands_total", "Commands that were added to SLOWLOG.")
-        .add(run.slow_requests().total());
+    out.counter("phoenix_resp_commands_total", "Commands that were executed.").add(run.executed_commands());
     out.counter("phoenix_resp_connections_total", "Connections of clients that were served.")
         .add(run.connections());
     out.gauge("phoenix_resp_clients", "Connected clients.").add(run.clients().size());
-    auto denials =
-        out.counter("phoenix_resp_acl_denials_total", "Logins and requests that access control has refused.");
-    for (std::size_t why = 0; why < acl_reason_names.size(); ++why) {
-        denials.add({{"reason", std::string(acl_reason_names[why])}},
-                    run.access().denials(static_cast<acl_denial::reason>(why)));
-    }
+    out.counter("phoenix_resp_failed_logins_total", "Logins with a wrong password.")
+        .add(run.access().failed_logins());
     keyspace& all = run.keys();
     auto keys = out.gauge("phoenix_resp_keys", "Keys in memory; clients see only the live ones.");
     keys.add({{"state", "live"}}, all.size());

@@ -50,7 +50,6 @@ void write_server_metrics(const server_state& all, replication::telemetry::metri
     limit.add({{"buffer", "requests"}}, all.options.total_request_bytes_max);
     out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(all.options.clients_max);
     all.entrance.write_metrics(out);
-    all.durations.write_metrics(out);
 }
 
 /// Connects the pools of a server to its executor. Clients that are connected keep their own limits.

@@ -10,7 +10,6 @@
 #include <peer/server/client_certificates.hpp>
 #include <peer/server/reply_backlog.hpp>
 #include <peer/server/request_pool.hpp>
-#include <peer/server/request_timer.hpp>
 #include <peer/server/server.hpp>
 
 #include <algorithm>
@@ -84,11 +83,8 @@ struct server_state {
     /// The size of the messages that have arrived for subscribers, and are not in `backlogs` yet.
     std::size_t message_bytes = 0;
     admission entrance{run, options};
-    /// Held during ACL LOAD and ACL SAVE.
-    net::semaphore acl_file{1};
     /// Empty if there is no TLS port.
     std::optional<client_certificates> certificates = {};
-    request_durations durations = {};
 
     [[nodiscard]] bool has_too_much_unread() const noexcept {
         return message_bytes + backlogs.bytes() > options.total_backlog_bytes_max;

@@ -16,7 +16,6 @@ using action = std::function<exit_code()>;
 // Each of these adds its help and its options to `command`. The returned action owns the values of the options.
 [[nodiscard]] action define_backup(CLI::App& command);
 [[nodiscard]] action define_diff(CLI::App& command);
-[[nodiscard]] action define_export(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
 [[nodiscard]] action define_health(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);

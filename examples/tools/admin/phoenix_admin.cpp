@@ -19,11 +19,10 @@ int main(int argc, char** argv) {
     std::map<std::string, action> actions;
     for (const auto& [name, define] :
          {std::pair("backup", &define_backup), std::pair("diff", &define_diff),
-          std::pair("export", &define_export), std::pair("frames", &define_frames),
-          std::pair("health", &define_health), std::pair("journal", &define_journal),
-          std::pair("leave", &define_leave), std::pair("may-stop", &define_may_stop),
-          std::pair("raft", &define_raft), std::pair("restore", &define_restore),
-          std::pair("verify", &define_verify)}) {
+          std::pair("frames", &define_frames), std::pair("health", &define_health),
+          std::pair("journal", &define_journal), std::pair("leave", &define_leave),
+          std::pair("may-stop", &define_may_stop), std::pair("raft", &define_raft),
+          std::pair("restore", &define_restore), std::pair("verify", &define_verify)}) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);

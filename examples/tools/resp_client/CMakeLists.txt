@@ -1,4 +1,4 @@
-# The RESP client of phoenix-bench, phoenix-admin and phoenix-top.
+# The RESP client of phoenix-bench and phoenix-admin.
 phoenix_sources(sources)
 add_library(example_resp_client STATIC ${sources})
 target_include_directories(example_resp_client PUBLIC "${PROJECT_SOURCE_DIR}/examples")

@@ -225,7 +225,7 @@ void reply_parser::read_line() {
     const bool is_array = line_.starts_with('*') && line_ != "*-1";
     const std::optional<std::uint64_t> length =
         is_string || is_array ? net::try_parse_number<std::uint64_t>(std::string_view(line_).substr(1)) : 0;
-    if (!starts_value(line_) || !length || *length > (kept_ != nullptr ? kept_length_max_ : length_max)) {
+    if (!starts_value(line_) || !length || *length > (kept_ != nullptr ? reply_bytes_max : length_max)) {
         throw refusal("expected a reply of a Redis server, found '" + printable(line_.substr(0, line_max)) +
                       "'");
     }
@@ -284,22 +284,12 @@ net::task<reply> connection::ask(std::vector<std::string> command) {
     }
 }
 
-net::task<reply> connection::ask_all(const std::vector<std::vector<std::string>>& commands,
-                                     std::size_t bytes_max) {
-    std::string requests;
-    for (const std::vector<std::string>& each : commands) {
-        requests += encode_request(each);
-    }
-    return exchange(std::move(requests), '*' + std::to_string(commands.size()) + "\r\n", bytes_max);
-}
-
-net::task<reply> connection::exchange(std::string request, std::string header, std::size_t bytes_max) {
+net::task<reply> connection::exchange(std::string request) {
     co_await server_.write(request);
     reply found;
-    reply_parser parser(&found, bytes_max);
+    reply_parser parser(&found);
     parser.expect(1);
-    static_cast<void>(parser.count(std::as_bytes(std::span(header))));
-    for (std::size_t received = 0; received <= bytes_max;) {
+    for (std::size_t received = 0; received <= reply_bytes_max;) {
         const std::span<const std::byte> data = co_await server_.read_some();
         if (data.empty() && has_replied_) {
             throw std::runtime_error("the server has closed the connection");
@@ -313,19 +303,11 @@ net::task<reply> connection::exchange(std::string request, std::string header, s
             co_return found;
         }
     }
-    if (!header.empty()) {
-        throw refusal("expected at most " + std::to_string(bytes_max) + " bytes of replies");
-    }
     refuse_reply();
 }
 
 connector::connector(net::loop& here, login_options options)
-    : loop_(&here), options_(std::move(options)), password_(read_password(options_.password_file)) {
-    if (password_.empty() && !options_.user.empty() && options_.user != "default") {
-        throw std::runtime_error(
-            "--user: expected a password in --password-file or in the variable REDISCLI_AUTH");
-    }
-}
+    : loop_(&here), options_(std::move(options)), password_(read_password(options_.password_file)) {}
 
 net::task<connector> connector::make(login_options options) {
     net::loop& here = co_await net::this_loop();
@@ -361,9 +343,6 @@ net::task<connection> connector::log_in(net::stream socket, std::string address)
     }
     if (!password_.empty()) {
         std::vector<std::string> auth{"AUTH", password_};
-        if (!options_.user.empty()) {
-            auth.insert(auth.begin() + 1, options_.user);
-        }
         co_await made->ask(std::move(auth));
     }
     co_return std::move(*made);

@@ -27,8 +27,6 @@
 namespace resp_client {
 
 struct login_options {
-    /// If empty, AUTH is sent without a name, as servers before Redis 6 expect.
-    std::string user = "default";
     /// If empty, the variable REDISCLI_AUTH is used. If that is empty, too, AUTH is not sent.
     std::string password_file = {};
     bool uses_tls = false;
@@ -82,9 +80,7 @@ inline constexpr std::size_t reply_bytes_max = 1024UL * 1024;
 class reply_parser {
 public:
     /// Stores the reply in `kept`, which must outlive the parser. Without it, only counts replies, in constant memory.
-    /// `kept_length_max` limits the length of each stored string or array.
-    explicit reply_parser(reply* kept = nullptr, std::size_t kept_length_max = reply_bytes_max) noexcept
-        : kept_(kept), kept_length_max_(kept_length_max) {}
+    explicit reply_parser(reply* kept = nullptr) noexcept : kept_(kept) {}
 
     /// Adds to the number of expected replies. Must be called before these replies can arrive.
     void expect(std::uint64_t replies) noexcept { missing_ += replies; }
@@ -105,7 +101,6 @@ private:
 
     /// The value that is being stored, or null if values are only counted.
     reply* kept_;
-    std::size_t kept_length_max_;
     /// The arrays around that value, with their lengths. The innermost one is last.
     std::vector<std::pair<reply*, std::uint64_t>> open_arrays_;
     std::uint64_t missing_ = 0;
@@ -126,18 +121,11 @@ public:
     /// exception but `error_reply`, the connection must not be used again.
     [[nodiscard]] phoenix::net::task<reply> ask(std::vector<std::string> command);
 
-    /// Sends at least one command as a pipeline, and returns an array of the replies, of at most `bytes_max` in total.
-    /// Throws like ask(). After any exception, the connection must not be used again.
-    [[nodiscard]] phoenix::net::task<reply> ask_all(const std::vector<std::vector<std::string>>& commands,
-                                                    std::size_t bytes_max);
-
     /// For requests and replies that the caller handles itself.
     [[nodiscard]] resp::client_stream& stream() noexcept { return server_; }
 
 private:
-    /// `header` is parsed as if the server had sent it first.
-    [[nodiscard]] phoenix::net::task<reply> exchange(std::string request, std::string header,
-                                                     std::size_t bytes_max);
+    [[nodiscard]] phoenix::net::task<reply> exchange(std::string request);
 
     resp::client_stream server_;
     bool has_replied_ = false;

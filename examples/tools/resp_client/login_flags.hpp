@@ -14,7 +14,6 @@ inline void add_login_flags(CLI::App& app, login_options& login, const std::stri
     const auto add = [&](const char* name, std::string& value, const char* help) {
         app.add_option(name, value, help)->capture_default_str()->take_last()->group(group);
     };
-    add("--user", login.user, "The user for AUTH");
     add("--password-file", login.password_file,
         "A file with the password for AUTH. By default, the variable REDISCLI_AUTH is used if it is set");
     app.add_flag("--tls", login.uses_tls, "Connect with TLS")->group(group);

@@ -52,7 +52,7 @@ struct plan {
     /// The requests for a Redis-compatible server. Each connection cycles through them. Format: resp_requests.hpp.
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
     /// For a Redis-compatible server. Results may be published, so to_json() says only whether TLS is used.
-    resp_client::login_options login = {.user = ""};
+    resp_client::login_options login = {};
     /// True for compressible values instead of random bytes.
     bool has_json_values = false;
     link_settings links = {};

@@ -65,8 +65,6 @@ public:
 
     /// Returns the number of subscriptions with exactly this name, on all reachable nodes.
     [[nodiscard]] virtual std::size_t subscribers(topic_kind kind, std::string_view name) const = 0;
-    /// Returns the number of subscriptions that a message on this channel would reach, including patterns.
-    [[nodiscard]] virtual std::size_t receivers(std::string_view channel) const = 0;
     /// Returns the names that have subscribers on a reachable node, ascending.
     [[nodiscard]] virtual std::vector<std::string> topics(topic_kind kind) const = 0;
 };

@@ -115,14 +115,6 @@ std::size_t pubsub_service::subscribers(topic_kind kind, std::string_view name) 
     return count;
 }
 
-std::size_t pubsub_service::receivers(std::string_view channel) const {
-    const std::string room = std::string(room_prefix(topic_kind::channel)).append(channel);
-    std::size_t count = 0;
-    presence_->for_each_reachable(
-        [&](const auto&, const entry_table& owner, bool) { count += count_receivers(owner, room); });
-    return count;
-}
-
 std::vector<std::string> pubsub_service::topics(topic_kind kind) const {
     std::vector<std::string_view> names;
     presence_->for_each_reachable([&](const auto&, const entry_table& owner, bool) {

@@ -37,7 +37,6 @@ public:
     subscription subscribe(topic_kind kind, std::string_view name, callback handler) override;
     [[nodiscard]] net::task<> until_subscribed() override;
     [[nodiscard]] std::size_t subscribers(topic_kind kind, std::string_view name) const override;
-    [[nodiscard]] std::size_t receivers(std::string_view channel) const override;
     [[nodiscard]] std::vector<std::string> topics(topic_kind kind) const override;
 
 private:
