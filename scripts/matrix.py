@@ -24,7 +24,7 @@ FOLDER = ROOT / "build" / "matrix"
 RELEASE = ROOT / "build" / "release"
 PEER = "examples/peer/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
-LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
+LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd rapidcheck"
 ARM_LIBRARIES = "libfmt-dev liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
 
 
@@ -84,7 +84,7 @@ class Job:
     def test_with_cmake(self, scope, *options):
         self.run("configuring", "cmake", "-B", self.build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DPHOENIX_WERROR=ON",
                  f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}", "-DCMAKE_UNITY_BUILD=ON",
-                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", "-DPHOENIX_LUA=OFF", *options)
+                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", *options)
         self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "example_phoenix_peer", *scope.targets.split())
         self.run("testing", "ctest", "--test-dir", self.build, "--parallel", self.jobs, "--output-on-failure",
                  "--no-tests=error", "--tests-regex", scope.tests)
@@ -149,7 +149,7 @@ def on_aarch64(job):
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
                         f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
-                        "-DPHOENIX_NCURSES=OFF", "-DPHOENIX_CRDT_TESTS=OFF")
+                        "-DPHOENIX_CRDT_TESTS=OFF")
     wrapper = job.folder / "phoenix-peer"
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.join([*emulator, str(job.build / PEER)])} "$@"\n')
     wrapper.chmod(0o755)

@@ -1,4 +1,4 @@
-# An image with phoenix-peer, phoenix-admin and phoenix-top. In the top folder of the source tree:
+# An image with phoenix-peer and phoenix-admin. In the top folder of the source tree:
 #
 #   docker build -f examples/deploy/Dockerfile -t phoenix-peer:1.0 .
 FROM debian:12-slim AS build
@@ -7,9 +7,9 @@ COPY scripts/install-dependencies scripts/
 RUN scripts/install-dependencies
 COPY . .
 RUN cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
-    && cmake --build --preset release --target example_phoenix_peer example_phoenix_admin example_phoenix_top \
+    && cmake --build --preset release --target example_phoenix_peer example_phoenix_admin \
     && cd build/release/examples \
-    && install -D -s -t /programs peer/phoenix-peer tools/admin/phoenix-admin tools/top/phoenix-top
+    && install -D -s -t /programs peer/phoenix-peer tools/admin/phoenix-admin
 RUN install -D -m 644 -t /licences cmake/debian/copyright \
     && for library in cli11 flatbuffers tomlplusplus xxhash; do \
         cp /usr/share/doc/lib$library-dev/copyright /licences/copyright.$library || exit; \
@@ -18,8 +18,7 @@ RUN install -D -m 644 -t /licences cmake/debian/copyright \
 FROM debian:12-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libfmt9 liblua5.1-0 liblz4-1 libncurses6 libncursesw6 libsnappy1v5 \
-        libssl3 liburing2 libxxhash0 libzstd1 zlib1g \
+        libfmt9 liblz4-1 libsnappy1v5 libssl3 liburing2 libxxhash0 libzstd1 zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 /var/lib/phoenix
 COPY --from=build /programs/ /usr/bin/

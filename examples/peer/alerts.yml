@@ -55,11 +55,6 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
-      - alert: PhoenixScriptsRefused
-        # A prefix gets its series with its first refusal, which increase() cannot see. One refusal can leave a lock held.
-        expr: count by (job, prefix) (increase(phoenix_resp_refused_scripts_total[1h]) > 0 or (phoenix_resp_refused_scripts_total > 0 unless phoenix_resp_refused_scripts_total offset 1h))
-        annotations:
-          summary: "Scripts on keys with the prefix {{ $labels.prefix }} are refused: it needs --consensus-prefix or --script-overwrite-prefix; see INFO refusals"
       - alert: PhoenixBackupOld
         # Expects a daily backup, from any peer. The range keeps the time of a peer that is down or has lost its disk.
         # Silent until the first backup, since a cache may need none.

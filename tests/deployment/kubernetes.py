@@ -38,7 +38,7 @@ buildah config --env PATH=/usr/sbin:/usr/bin $base
 buildah commit $base debian:12-slim
 buildah config --entrypoint '["sleep", "infinity"]' --user 65535 $base
 buildah commit $base docker-archive:pause.tar:localhost/pause:1
-install -D -t built/programs phoenix-{peer,admin,top}
+install -D -t built/programs phoenix-{peer,admin}
 install -D /dev/null built/licences/copyright
 mkdir context
 buildah build --pull-never --network host --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --build-context build=built \
@@ -310,13 +310,13 @@ def show_state(machine):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for name in ("peer", "admin", "top"):
+    for name in ("peer", "admin"):
         parser.add_argument(name, type=Path, help=f"the program phoenix-{name}, built on Debian 12")
     parser.add_argument("--root", type=Path, help="a folder that keeps the Debian root and the images for further runs")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="phoenix-kubernetes-") as folder:
         try:
-            root, images = prepare((given.root or Path(folder)).resolve(), [given.peer, given.admin, given.top])
+            root, images = prepare((given.root or Path(folder)).resolve(), [given.peer, given.admin])
             files = [*images, *DEPLOY.glob("kubernetes*.yaml"), Path(__file__).with_name("kubernetes_node.sh"), given.admin]
             with Machine(root, BOOT, files, cgroup_v1=True) as machine:
                 try:

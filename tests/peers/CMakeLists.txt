@@ -3,8 +3,8 @@ set_directory_properties(PROPERTIES INCLUDE_DIRECTORIES "")
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
       admin_leave alerts health verdict pods_in_order systemd_unit
-      moving_data restore_after_flushall restore_under_memory_limit refused_commands_leave_no_trace
-      diagnostics raft_expiry_after_day_off copy_joins_production volumes_moved failover
+      moving_data restore_after_flushall restore_under_memory_limit
+      diagnostics raft_expiry_after_day_off copy_joins_production volumes_moved
       locks prefixes recovery garbage_collection metrics large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys slow_commands client_memory full_memory)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"

@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
-"""Outside clients meet TLS, users, a Unix socket and protected mode.
+"""Outside clients meet TLS, a password, a Unix socket and protected mode.
 
   access.py PHOENIX_PEER [--testssl] [--install] [--short]
 
-The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-top, phoenix-admin and phoenix-bench. Replies about
-users are compared with those of redis-server. A part whose program is missing is left out, with a note.
+The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-admin and phoenix-bench. Replies about
+logins are compared with those of redis-server. A part whose program is missing is left out, with a note.
 --testssl also lets testssl.sh examine the TLS port, which takes minutes. --install first installs the Debian packages.
 """
 
 import json
 import os
-import re
 import shutil
 import socket
 import ssl
@@ -26,41 +25,27 @@ from peers.processes import HOST, ROOT, Cluster, Failed, Process, expect_timely,
 from peers.resp import ReplyError
 
 PACKAGES = ("redis-server", "redis-tools", "python3-redis", "testssl.sh")
-USERS = "user default off\nuser admin on >sesame ~* &* +@all\nuser app on >tea ~app:* +@read +@write +@connection +@transaction\n"
 IDENTITY = ("--cacert", "authority.crt", "--cert", "ann.crt", "--key", "ann.key")
 TLS_FILES = ("--tls-cert-file", "server.crt", "--tls-key-file", "server.key", "--tls-ca-cert-file", "authority.crt")
 
-# One connection sends these requests to both servers. "^" stands for a space inside an argument.
-SCRIPT = """
-ACL WHOAMI;ACL WHOAMI x;ACL;ACL NOSUCH;ACL USERS;ACL LIST;ACL GETUSER default;ACL GETUSER none;ACL CAT;ACL CAT none;ACL CAT a b
-ACL SETUSER;ACL SETUSER a;ACL GETUSER a;ACL SETUSER a on >x >y ~k* %R~b %W~b %W~c &r +get;ACL GETUSER a;ACL LIST;ACL SETUSER a <x
-ACL SETUSER a reset;ACL LIST;ACL SETUSER a +@all -get nopass;ACL GETUSER a;ACL SETUSER a allkeys ~x;ACL SETUSER a allchannels &x
-ACL SETUSER a %X~a;ACL SETUSER a %~a;ACL SETUSER a +none;ACL SETUSER a +@none;ACL SETUSER a +client|none;ACL SETUSER a^b
-ACL SETUSER a ~a^b;ACL LIST;ACL DELUSER a default;ACL DELUSER a a none;ACL GENPASS 0;ACL GENPASS x;ACL GENPASS 4097;ACL GENPASS 1 2
-ACL SETUSER b on >x +@all -@dangerous +acl +acl|whoami -echo %R~r* %W~w* ~k*;ACL DRYRUN none get a;ACL DRYRUN b none;ACL DRYRUN b get
-ACL DRYRUN b client none;ACL DRYRUN b client id x;ACL DRYRUN b memory;ACL DRYRUN b memory usage w;ACL DRYRUN b memory usage a
-ACL SETUSER c ~* +@read;ACL DRYRUN c memory usage k;ACL SETUSER c +@all -@read;ACL DRYRUN c memory usage k;ACL DELUSER c
-ACL DRYRUN b get k;ACL DRYRUN b get w;ACL DRYRUN b echo a;ACL DRYRUN b client list;ACL LOG;ACL LOG x;ACL LOG 1 2;ACL LOG -1
-AUTH x;AUTH b y;AUTH b x y;AUTH b x;ACL WHOAMI;ECHO a;CLIENT LIST;CLIENT NOSUCH;CLIENT ID x;CONFIG GET save;FLUSHALL;GET a;GET r;SET r 1
-SET w 1;SET w 1 GET;MSET k 1 a 2;MULTI;GET a;EXEC;MULTI;SET k 1;ACL SETUSER b -set;SET k 2;ACL SETUSER b resetkeys;GET k;EXEC;ACL LOG RESET
-ACL SETUSER default >pw;RESET;PING;NOSUCH a;GET;HELLO;HELLO 3;HELLO 4;HELLO 3 AUTH default x;CLIENT NOSUCH;EXEC;AUTH x;AUTH pw;PING
-ACL SETUSER default nopass;ACL LOG RESET;ACL DELUSER b;RESET;PING
+# One connection sends these requests to both servers.
+REQUESTS = """
+PING;NOSUCH a;GET;HELLO;HELLO 3;HELLO 4;HELLO 3 AUTH default x;EXEC;AUTH x;AUTH ann sesame;AUTH a b c;AUTH sesame;PING;AUTH x;PING
+CLIENT NOSUCH;CLIENT ID x;RESET;PING;MULTI;AUTH default sesame;PING;RESET
 """
 
 REDIS_PY = """
 import sys, redis
 r = redis.Redis(port=int(sys.argv[1]), ssl=True, ssl_ca_certs="authority.crt", ssl_certfile="ann.crt", ssl_keyfile="ann.key",
-                username="admin", password="sesame")
+                password="sesame")
 value = bytes(range(256)) * 4096
 assert r.set("large", value) and r.get("large") == value
-assert r.acl_setuser("py", enabled=True, passwords=["+pw"], categories=["+@read"], commands=["+set"], keys=["py:*"])
-assert r.acl_getuser("py")["enabled"] and r.acl_whoami() == "admin" and len(r.acl_genpass()) == 64
-py = redis.Redis(unix_socket_path="peer.sock", username="py", password="pw")
+assert redis.Redis(unix_socket_path="peer.sock", username="default", password="sesame").strlen("large") == len(value)
 try:
-    py.get("large")
-    sys.exit("expected NOPERM")
-except redis.exceptions.NoPermissionError:
-    assert r.acl_log(1)[0]["client-info"]["user"] == "py" and r.acl_deluser("py") == 1
+    redis.Redis(unix_socket_path="peer.sock").get("large")
+    sys.exit("expected NOAUTH")
+except redis.exceptions.AuthenticationError:
+    pass
 """
 
 
@@ -119,22 +104,25 @@ def make_certificates():
     output_of("openssl", "req", "-x509", "-newkey", "ed25519", "-noenc", "-subj", "/CN=own", "-keyout", "own.key", "-out", "own.crt")
 
 
-def check_clients(peer):
+def until_loaded(peer):
     def is_loaded():
         with peer.client() as client:
-            client("AUTH", "admin", "sesame")
+            client("AUTH", "sesame")
             return "loading:0" in client("INFO")
 
     within(60, is_loaded, "the peer to finish loading")
+
+
+def check_clients(peer):
+    until_loaded(peer)
     admin = {"REDISCLI_AUTH": "sesame"}
     if has("redis-cli"):
         cli = ("redis-cli", "-p", peer.tls_port, "--tls", *IDENTITY)
         expect_in("NOAUTH", output_of(*cli, "GET", "app:a"))
-        text = output_of(*cli, "--user", "app", environment={"REDISCLI_AUTH": "tea"}, given="SET app:a green\nGET app:a\nGET b\n")
-        expect_in("OK\ngreen\nNOPERM", text)
-        text = output_of("redis-cli", "-s", "peer.sock", "--user", "admin", environment=admin,
-                         given="CLIENT INFO\nCONFIG GET tls-port\nINFO stats\n")
-        for words in "addr=peer.sock:0", "user=admin", f"tls-port\n{peer.tls_port}", "acl_access_denied_key:1":
+        expect_in("WRONGPASS", output_of(*cli, "AUTH", "tea"))
+        expect_in("OK\ngreen\n", output_of(*cli, environment=admin, given="SET app:a green\nGET app:a\n"))
+        text = output_of("redis-cli", "-s", "peer.sock", environment=admin, given="CLIENT INFO\nCONFIG GET tls-port\nINFO stats\n")
+        for words in "addr=peer.sock:0", f"tls-port\n{peer.tls_port}", "phoenix_failed_logins:1":
             expect_in(words, text)
     if not shutil.which("/usr/bin/python3") or "No module" in output_of("/usr/bin/python3", "-c", "import redis"):
         say("left out: python3-redis is not installed")
@@ -142,33 +130,29 @@ def check_clients(peer):
         text = output_of("/usr/bin/python3", "-c", REDIS_PY, peer.tls_port)
         expect(not text, f"expected redis-py to work, found {text}")
     text = output_of("openssl", "s_client", "-quiet", "-verify_return_error", "-connect", f"{HOST}:{peer.tls_port}", "-CAfile",
-                     "authority.crt", "-cert", "ann.crt", "-key", "ann.key", given="AUTH app tea\nPING\nQUIT\n")
+                     "authority.crt", "-cert", "ann.crt", "-key", "ann.key", given="AUTH sesame\nPING\nQUIT\n")
     expect_in("+OK\n+PONG\n+OK\n", text)
     expect("unexpected eof" not in text, f"expected close_notify, found {text}")
     expect("close_notify" not in peer.log_text(), f"expected no warning about clients that just close: {peer.log_text()}")
 
 
-def check_tools(peer, top, raft, bench):
+def check_tools(peer, raft, bench):
     address, admin = f"{HOST}:{peer.tls_port}", {"REDISCLI_AUTH": "sesame"}
-    login = ("--tls", *IDENTITY, "--user", "admin")
-    once = ("-bn1", "-d", 0.01, "--timeout", 60)
-    expect_in("1 of 1 hosts answer", output_of(top, *once, *login, address, environment=admin))
+    login = ("--tls", *IDENTITY)
     expect_in("last entry", output_of(*raft, "status", *login, "--password-file", "password", address))
-    expect_in("last entry", output_of(*raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
+    expect_in("last entry", output_of(*raft, "status", "unix:peer.sock", environment=admin))
     expect_in("omit --tls", output_of(*raft, "status", *login, "unix:peer.sock", environment=admin))
     test = (bench, "-c", HOST, "-p", peer.tls_port, "resp", "-t", 0.1, "-O", 0, "-n", 10, "-P", 2, "--json")
     text = output_of(*test, *login, "--password-file", "password")
     expect(text.startswith("{") and json.loads(text)["options"]["tls"], f"expected a result of phoenix-bench, found {text}")
     expect_in("other names", output_of(*test, *login, "--sni", "other", environment=admin))
     expect_in("needs --tls", output_of(*test))
-    text = output_of(top, *once, address)
-    expect(re.search(r" error +.*needs --tls", text), f"expected phoenix-top not to show a running peer as down, found {text}")
 
 
 def check_recovery(peer, raft):
     """phoenix-admin raft counts a peer as lost only if nothing accepts connections at its address."""
     secure, plain, nobody = (f"{HOST}:{port}" for port in (peer.tls_port, peer.port, free_ports(1)[0]))
-    tls, admin = ("--tls", *IDENTITY), ("--user", "admin", "--password-file", "password")
+    tls, admin = ("--tls", *IDENTITY), ("--password-file", "password")
     with socket.create_server((HOST, 0)) as frozen:
         for options, address, words in (
                 (admin, secure, "needs --tls"),
@@ -177,9 +161,9 @@ def check_recovery(peer, raft):
                 ((*tls, *admin, "--cert", "revoked.crt", "--key", "revoked.key"), secure, ""),
                 ((*tls, *admin), plain, ""),
                 ((), plain, "NOAUTH"),
-                (("--user", "app"), plain, "NOPERM"),
+                (("--password-file", "wrong"), plain, "WRONGPASS"),
                 ((), f"{HOST}:{frozen.getsockname()[1]}", "has not replied")):
-            text = output_of(*raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": "tea" if "app" in options else ""})
+            text = output_of(*raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": ""})
             expect(text.startswith(f"phoenix-admin raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
             expect_timely(words in text, f"expected '{words}', found {text}")
     text = output_of(*raft, "status", secure, nobody, "unix:absent.sock")
@@ -187,17 +171,15 @@ def check_recovery(peer, raft):
         expect_in(words, text)
 
 
-def check_stray_passwords(base, top, raft, bench, diff):
+def check_stray_passwords(base, raft, bench, diff):
     for command, words in (
             ((*base, "--requirepass", "open", "sesame"), "Argument 9 was not expected"),
             ((*base, "--requirepas=sesame"), "Argument 7 was not expected"),
-            ((top, "-asesame", HOST), "Argument 1 was not expected"),
-            ((top, "redis://admin:sesame@db1:6379"), "expected only hosts"),
             ((*raft, "status", "--pass=sesame", "db1:6379"), "Argument 3 was not expected"),
             ((*raft, "status", "db1:6379", "sesame"), "address 2: expected"),
             ((raft[0], "backup", "monday", "sesame"), "ADDRESS: expected"),
             ((bench, "-c", HOST, "resp", "-a", "sesame"), "Argument 4 was not expected"),
-            ((bench, "-c", HOST, "--user", "admin", "sesame"), "unknown workload"),
+            ((bench, "-c", HOST, "sesame"), "unknown workload"),
             ((*diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 6 was not expected")):
         text = output_of(*command)
         expect_in(words, text)
@@ -221,7 +203,7 @@ def check_refusals(peer):
         expect_refusal(peer, cause, name)
     expect_refusal(peer, "older version of TLS", "ann", ssl.TLSVersion.TLSv1_2)
     with socket.create_connection((HOST, peer.tls_port)) as plain:
-        plain.sendall(b"AUTH admin sesame\r\n")
+        plain.sendall(b"AUTH sesame\r\n")
         until_logged(peer, "does not speak TLS: enable")
     header = b"\x17\x03\x03\x00\x40"
     for part in header[:2], header, header + b"half":
@@ -234,7 +216,7 @@ def check_refusals(peer):
 
 def check_reload(peer):
     with connect_with_tls(peer, "ann") as earlier, connect_with_tls(peer, "bob") as revoked:
-        expect(exchange(revoked, b"AUTH app tea\r\n") == b"+OK\r\n", "expected a login before the revocation")
+        expect(exchange(revoked, b"AUTH sesame\r\n") == b"+OK\r\n", "expected a login before the revocation")
         subprocess.run([ROOT / "scripts" / "certs", ".", f"server=localhost,{HOST}", "--revoke", "bob"], check=True)
 
         def is_renewed():
@@ -249,34 +231,31 @@ def check_reload(peer):
         with connect_with_tls(peer, "ann") as later:
             expect(later.getpeercert(True) != earlier.getpeercert(True), "expected a new certificate")
         expect(revoked.recv(1) == b"", "expected the connection with the revoked certificate to end")
-        expect(exchange(earlier, b"AUTH app tea\r\n") == b"+OK\r\n", "expected another open connection to continue")
+        expect(exchange(earlier, b"AUTH sesame\r\n") == b"+OK\r\n", "expected another open connection to continue")
     os.replace("server.key", "kept.key")
     until_logged(peer, "server.key")
     with connect_with_tls(peer, "ann") as connection:
-        expect(exchange(connection, b"AUTH app tea\r\n") == b"+OK\r\n", "expected the present certificate to stay in use")
+        expect(exchange(connection, b"AUTH sesame\r\n") == b"+OK\r\n", "expected the present certificate to stay in use")
     os.replace("kept.key", "server.key")
 
 
-def check_saving(peer):
-    os.remove("users.acl")
-    os.symlink("linked.acl", "users.acl")
-    os.mkfifo("linked.acl")
-    with peer.client() as client:
-        client("AUTH", "admin", "sesame")
-        try:
-            raise Failed(f"expected ACL SAVE to refuse a pipe, found {client('ACL', 'SAVE')}")
-        except ReplyError as error:
-            expect_in("expected a regular file", str(error))
-        os.remove("linked.acl")
-        client("ACL", "SAVE")
-        os.chmod("linked.acl", 0o644)
-        client.pipeline([("ACL", "SETUSER", "new", "on", ">sesame"), ("ACL", "SAVE")])
-        with open("users.acl") as file:
-            expect(file.read().splitlines() == client("ACL", "LIST"), "expected the file to list all users")
-    expect(stat.S_IMODE(os.stat("users.acl").st_mode) == 0o600, "expected a private file")
-    expect(os.path.islink("users.acl"), "expected the symbolic link to stay")
-    expect(not [name for name in os.listdir() if ".tmp" in name], "expected no temporary file")
+def check_rotation(cluster, base):
+    def accepts(password):
+        with peer.client() as client:
+            try:
+                return client("AUTH", password) == "OK"
+            except ReplyError:
+                return False
+
+    Path("passwords").write_bytes(b"old sesame\r\nnew sesame\r\n")
+    peer = start(cluster, "--requirepass-file", "passwords")
+    expect(accepts("old sesame") and accepts("new sesame") and not accepts(""), "expected each of the two lines to be a password")
+    expect_in("each is accepted as a password", peer.log_text())
     expect("sesame" not in peer.log_text(), "expected no password in the log")
+    for text, words in (("a\nb\nc\n", "expected one or two passwords"), ("\nb\n", "expected a password"),
+                        ("a\n\nb\n", "expected a password"), ("a" * 76 + "\nb==\n", "was wrapped")):
+        Path("passwords").write_text(text)
+        expect_in(words, output_of(*base, "--check-config", "--requirepass-file", "passwords"))
 
 
 def check_unix_socket(cluster, peer, base):
@@ -297,21 +276,19 @@ def check_unix_socket(cluster, peer, base):
     expect(again.stop(60) == 0 and not os.path.exists("peer.sock"), "expected a peer that stops to remove its socket")
 
 
-def check_protected_mode(peer):
+def check_protected_mode(unguarded, guarded):
     """Connects to loopback from another address of this machine."""
     found = json.loads(output_of("ip", "-json", "-4", "address", "show", "scope", "global"))
     addresses = [each["local"] for device in found for each in device["addr_info"] if "local" in each]
     if not addresses:
         return say("left out: this machine has only loopback addresses")
 
-    def from_outside(request):
+    def from_outside(peer, request):
         with socket.create_connection((HOST, peer.port), timeout=60, source_address=(addresses[0], 0)) as connection:
             return exchange(connection, request).decode()
 
-    expect_in("-DENIED Redis is running in protected mode", from_outside(b"PING\r\n"))
-    with peer.client() as client:
-        client("ACL", "SETUSER", "default", ">pw")
-    expect_in("+OK", from_outside(b"AUTH pw\r\n"))
+    expect_in("-DENIED Redis is running in protected mode", from_outside(unguarded, b"PING\r\n"))
+    expect_in("+OK", from_outside(guarded, b"AUTH sesame\r\n"))
 
 
 def check_optional_parts(peer):
@@ -323,45 +300,30 @@ def check_optional_parts(peer):
 
 def compare_with_redis(cluster, peer):
     port = free_ports(1)[0]
-    redis = Process("redis-server", ["redis-server", "--port", port, "--bind", HOST, "--save", ""], port, "redis.log")
+    redis = Process("redis-server", ["redis-server", "--port", port, "--bind", HOST, "--save", "", "--requirepass", "sesame"], port,
+                    "redis.log")
     cluster.others.append(redis.start())
-    ours, theirs = replies.Client(peer.ready(60).port), replies.Client(redis.ready(60).port)
-    if not theirs.ask(["HELLO"])[1][3][1].startswith(b"7.0."):
+    until_logged(redis, "Ready to accept connections")
+    if "version=7.0." not in redis.log_text():
         return say("left out: later versions of Redis word their errors differently")
-    requests = [[word.replace("^", " ") for word in line.split()] for line in SCRIPT.strip().replace("\n", ";").split(";")]
-    for protocol in "23":
-        for client in ours, theirs:
-            client.ask(["HELLO", protocol])
-        for words in requests:
-            found, expected = ours.ask(words), theirs.ask(words)
-            expect(found == expected, f"{' '.join(words)}: expected {expected}, found {found}")
-    # Redis itself says which categories and key permissions each command has.
-    for index, rules in enumerate(("%R~*", "%W~*", "~other")):
-        for client in ours, theirs:
-            client.ask(["ACL", "SETUSER", f"u{index}", "+@all", rules])
-    compared = 0
-    for _, described in ours.ask(["COMMAND"])[1]:
-        known = theirs.ask(["COMMAND", "INFO", described[0][1].decode()])[1][0][1]
-        if not isinstance(known, list):
-            continue
-        categories = {each[0][1]: each[6][1] for each in (known, *(sub for _, sub in known[9][1]))}
-        for each in described, *(sub for _, sub in described[9][1]):
-            expect(each[6][1] == categories.get(each[0][1], each[6][1]), f"expected Redis's categories for {each}")
-        for index in range(3 if described[3][1] != b"0" else 0):
-            words = ["ACL", "DRYRUN", f"u{index}", described[0][1].decode(), *["k"] * (abs(int(described[1][1])) - 1)]
-            expect(ours.ask(words) == theirs.ask(words), f"{' '.join(words)}: expected {theirs.ask(words)}")
-        compared += 1
-    say(f"{len(requests)} requests, and the permissions of {compared} commands, agree with redis-server")
+    until_loaded(peer)
+    ours, theirs = replies.Client(peer.port), replies.Client(port)
+    requests = [line.split() for line in REQUESTS.strip().replace("\n", ";").split(";")]
+    for words in requests:
+        found, expected = ours.ask(words), theirs.ask(words)
+        expect(found == expected, f"{' '.join(words)}: expected {expected}, found {found}")
+    say(f"{len(requests)} requests agree with redis-server")
 
 
 def check_options(base):
     tls = ("--tls-port", 1, *TLS_FILES)
     for name, line in (("cut.toml", 'requirepass = "o#sesame"'), ("password.conf", "requirepass sesame"),
-                       ("user.conf", "user ann on >sesame"), ("valid.toml", 'requirepass-file = "password"')):
+                       ("user.conf", "user ann on >sesame"), ("valid.toml", 'requirepass-file = "password"'),
+                       ("unknown.toml", 'users = "password"')):
         with open(name, "w") as file:
             file.write(line + "\n")
     for options, words in (
-            ((*tls, "--aclfile", "users.acl", "--unixsocket", "s"), "the options are valid"),
+            ((*tls, "--requirepass-file", "password", "--unixsocket", "s"), "the options are valid"),
             (("--tls-port", 1), "expected --tls-cert-file"),
             (TLS_FILES, "requires --tls-port"),
             (("--tls-port", 70000, *TLS_FILES), "--tls-port: expected"),
@@ -370,13 +332,14 @@ def check_options(base):
             ((*tls[:2], "--tls-cert-file", "expired.crt", "--tls-key-file", "expired.key", *tls[6:]), '"CN=expired" has expired'),
             ((*tls, "--tls-crl-file", "password"), "revocation lists"),
             ((*tls, "--tls-protocols", "TLSv1.1 TLSv1.3"), "--tls-protocols: expected"),
-            (("--aclfile", "password"), "--aclfile: password: line 1"),
-            (("--aclfile", "."), "--aclfile: expected a file that can be read"),
-            (("--aclfile", "users.acl", "--requirepass", "sesame"), "expected only one of"),
+            (("--requirepass-file", "."), "--requirepass-file: expected a file that can be read"),
+            (("--requirepass-file", "password", "--requirepass", "sesame"), "expected only one of"),
             (("--requirepass-file", "/dev/null"), "expected a password"),
             (("--config", "cut.toml"), "cut.toml:1: requirepass: expected only on the command line"),
             (("--config", "password.conf"), "password.conf:1: expected TOML"),
             (("--config", "user.conf"), "user.conf:1: expected TOML"),
+            (("--users", "password"), "was not expected"),
+            (("--config", "unknown.toml"), "unknown.toml:1: "),
             (("--config", "valid.toml"), "the options are valid"),
             (("--unixsocket", "password"), "found another file"),
             (("--unixsocket", "s", "--unixsocketperm", 800), "expected an octal number")):
@@ -406,33 +369,33 @@ def check(given, _):
         os.chdir(cluster.folder)
         os.umask(0o077)
         make_certificates()
-        (cluster.folder / "users.acl").write_text(USERS)
         (cluster.folder / "password").write_text("sesame\n")
+        (cluster.folder / "wrong").write_text("tea\n")
         base = (given.program, "--id", 9, "--cluster", "c", "--secret-file", cluster.secret_file)
         plain = start(cluster)
         lenient = start_with_tls(cluster, "--tls-auth-clients", "optional", "--tls-protocols", "TLSv1.2 TLSv1.3",
                                  "--requirepass-file", "password")
         impatient = start_with_tls(cluster, "--tls-handshake-timeout", 0.05)
-        strict = start_with_tls(cluster, "--tls-crl-file", "revoked.crl", "--tls-reload-interval", 0.05, "--aclfile", "users.acl",
-                                "--unixsocket", "peer.sock", "--unixsocketperm", 770)
+        strict = start_with_tls(cluster, "--tls-crl-file", "revoked.crl", "--tls-reload-interval", 0.05,
+                                "--requirepass-file", "password", "--unixsocket", "peer.sock", "--unixsocketperm", 770)
         check_options(base)
         with socket.create_connection((HOST, impatient.tls_port)) as stalled:
             stalled.sendall(b"\x16\x03\x01\x02")
             until_logged(impatient, "handshake has stalled")
         check_optional_parts(lenient)
         if has("redis-server"):
-            compare_with_redis(cluster, plain)
+            compare_with_redis(cluster, lenient)
         if has("ip"):
-            check_protected_mode(plain.ready(60))
+            check_protected_mode(plain, lenient)
         check_clients(strict)
-        top, bench, admin = (judge.program_beside(given.program, name) for name in ("top", "bench", "admin"))
+        bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
         raft, diff = (admin, "raft"), (admin, "diff")
-        check_tools(strict, top, raft, bench)
+        check_tools(strict, raft, bench)
         check_recovery(strict, raft)
-        check_stray_passwords(base, top, raft, bench, diff)
+        check_stray_passwords(base, raft, bench, diff)
         check_refusals(strict)
         check_reload(strict)
-        check_saving(strict)
+        check_rotation(cluster, base)
         check_unix_socket(cluster, strict, base)
         if given.testssl:
             run_testssl(cluster)

@@ -55,11 +55,6 @@ def loading(moved_bytes):
             ("phoenix_keyspace_moved_bytes_total", 'keyspace="keys"', moved_bytes)]
 
 
-def refused_scripts(counts):
-    return [("phoenix_resp_refused_scripts_total", 'prefix="lock:"', counts),
-            ("phoenix_resp_refused_scripts_total", 'prefix="(other)"', "0x90")]
-
-
 def check_cases(promtool, cases, interval):
     with tempfile.TemporaryDirectory() as folder:
         tests = Path(folder) / "tests.yml"
@@ -84,9 +79,6 @@ def main(*_):
              case("a member stays down", [RUNS] * 2, 20, {"PhoenixClusterDegraded": 1, "PhoenixNoFailureTolerated": 1},
                   [("phoenix_health_level", 'area="members"', "_x4 1x25"), ("phoenix_health_tolerated_failures", "", "1x4 0x25")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
-             case("a first script is refused", [RUNS] * 3, 10, {"PhoenixScriptsRefused": 1}, refused_scripts("_x5 1x90")),
-             case("scripts are still refused", [("1x90", "1x90")], 80, {"PhoenixScriptsRefused": 1}, refused_scripts("1x70 2x20")),
-             case("scripts are no longer refused", [("1x90", "1x90")], 80, {}, refused_scripts("1x90")),
              case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
     check_cases(promtool, cases, "1m")
     # An evaluation for each minute of a day would take several seconds for each case.

@@ -3,7 +3,7 @@
 
   arguments.py PHOENIX_PEER
 
-phoenix-top, phoenix-bench and phoenix-admin must be in the same build or installation.
+phoenix-bench and phoenix-admin must be in the same build or installation.
 """
 
 import re
@@ -45,18 +45,18 @@ def check(given, _):
 
     with Cluster(given.program) as cluster:
         peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
-        top, bench, admin = (judge.program_beside(given.program, name) for name in ("top", "bench", "admin"))
-        subcommands = [(admin, name) for name in ("backup", "diff", "export", "frames", "journal", "raft", "restore", "verify")]
+        bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
+        subcommands = [(admin, name) for name in ("backup", "diff", "frames", "journal", "raft", "restore", "verify")]
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)
         for _, name in subcommands:
             run(name, admin, "bogus")
-        for command in ((given.program,), (top,), (bench,), *subcommands):
+        for command in ((given.program,), (bench,), *subcommands):
             if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(*command, "--help")):
                 wrong.append(f"{command}: expected bind_number() for {lax}")
         for command, flags in ((peer, ("--member", "--cpu", "--memory-max", "--client-backlog-bytes", "--tls-reload-interval")),
-                               ((top, "no:host:"), ("--iterations",)), ((bench,), ("--time", "--rate")),
+                               ((bench,), ("--time", "--rate")),
                                ((admin, "frames", "file"), ("--peer",))):
             for flag in flags:
                 for text in MALFORMED:
@@ -72,7 +72,7 @@ def check(given, _):
         run("Argument 8 was not expected", *peer, "[a]")
         for text in ("[127.0.0.1:1,127.0.0.1:2]", "[]", "[[aa]]", "{}", "%%", '"127.0.0.1:1"', "a="):
             run(f"found {text}: ", *peer, "--listen", text)
-            run(f"found none at {text}\n", *peer, "--aclfile", text)
+            run(f"found none at {text}\n", *peer, "--requirepass-file", text)
         run("[[aa]]", admin, "journal", "[[aa]]")
         run("[a,b]", bench, "report", "[a,b]", cluster.folder / "report.html")
     expect(not wrong, "\n".join(wrong))

@@ -43,7 +43,7 @@ def main(given, _):
         stored = (int(info(peers[0], "total_net_input_bytes")) - stored_before) >> 20
         say(f"{compilations} compilations, {stored} MiB stored in {given.limit}, {evicted} evictions, "
             f"{counts['remote_storage_hit']} hits, {failures} errors")
-        expect(failures == 0, f"expected no errors, found {ask(peers[0], 'INFO', 'refusals', 'errorstats')}")
+        expect(failures == 0, f"expected no errors, found {failures}")
         expect(evicted > 0 and counts["remote_storage_hit"] > 0, "expected evictions, and a hit")
 
 

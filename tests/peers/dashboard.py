@@ -8,7 +8,7 @@ import re
 import time
 
 import judge
-from diagnostics import PLACED, error_of, start_peers
+from diagnostics import PLACED, start_peers
 from judge import expect, say
 from metrics import query, start_prometheus
 from peers.processes import ROOT, Cluster, within
@@ -31,7 +31,6 @@ def make_load(peers):
     for peer in peers:
         with peer.client() as client:
             client.pipeline([("SET", "tea", 1), ("INCR", "raft:cups"), ("KEYS", "*"), *(("INCR", key) for key in PLACED)])
-            error_of(client, "EVAL", "return redis.call('del', KEYS[1])", 1, "lock:tea")
     time.sleep(0.5)
 
 
@@ -50,8 +49,6 @@ def check(given, _):
 
         within(60, has_all_data, lambda: f"data for {missing}")
         say(f"all {len(queries())} queries return data")
-        alert = 'ALERTS{alertname="PhoenixScriptsRefused",alertstate="firing",prefix="lock:"}'
-        within(60, lambda: query(server, alert) or time.sleep(0.5), "an alert that names the prefix")
 
 
 if __name__ == "__main__":

@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
-"""Slow commands show in SLOWLOG and in the histograms, large keys in MEMORY USAGE, refused scripts with their prefix,
-and crashes in the log.
+"""Large keys show in MEMORY USAGE, the clients' activity in INFO, and crashes in the log.
 
 The part on redis-cli --memkeys is left out if that program is not installed.
 """
 
-import contextlib
 import re
 import resource
 import shutil
@@ -15,12 +13,10 @@ import time
 
 import judge
 from judge import expect, say
-from metrics import scrape
-from peers.processes import HOST, Cluster, expect_timely, free_ports
+from peers.processes import HOST, Cluster, free_ports, within
 from peers.resp import ReplyError, encode
 from raft_group import ask, until_served
 
-STALL = 0.1 # seconds
 PLACED = [f"p:{number}" for number in range(8)] # on both peers
 
 
@@ -49,79 +45,6 @@ def error_of(client, *command):
     return ""
 
 
-def logged(client):
-    """Returns the arguments and microseconds of the entries, oldest first, and empties the log."""
-    entries = client("SLOWLOG", "GET", -1)
-    client("SLOWLOG", "RESET")
-    return [(each[3], each[2]) for each in reversed(entries)
-            if each[3][0] != "SLOWLOG" and not (each[3][0] == "CONFIG" and each[3][2].startswith("slowlog"))]
-
-
-def check_entries(client):
-    expect(client("CONFIG", "GET", "slowlog-*") == ["slowlog-log-slower-than", "10000", "slowlog-max-len", "128"], "expected the defaults of Redis")
-    expect(error_of(client, "CONFIG", "SET", "slowlog-max-len", 1, "slowlog-log-slower-than", -2), "expected a refusal")
-    client("CONFIG", "SET", "slowlog-log-slower-than", 0)
-    client("CLIENT", "SETNAME", "ann")
-    client("GET", "tea")
-    (number, when, _, *rest), before = client("SLOWLOG", "GET", 2)
-    expect(rest == [["GET", "tea"], "%s:%d" % client.socket.getsockname(), "ann"] and number == before[0] + 1
-           and abs(when - time.time()) < 600, f"expected an entry as in Redis, found {number}, {when}, {rest}")
-    logged(client)
-    hidden = "(redacted)"
-    cases = [(("SET", "tea", "x" * 130), ["SET", "tea", "x" * 128 + "... (2 more bytes)"]),
-             (("MGET", *"k" * 31), ["MGET", *"k" * 31]),
-             (("MGET", *"k" * 32), ["MGET", *"k" * 30, "... (2 more arguments)"]),
-             (("auth", "default", "sesame"), ["auth", hidden, hidden]),
-             (("HELLO", 2, "AUTH", "default", "sesame"), ["HELLO", "2", "AUTH", hidden, hidden]),
-             (("ACL", "SETUSER", "bob", ">sesame"), ["ACL", "SETUSER", hidden, hidden]),
-             (("CONFIG", "SET", "maxmemory", 0, "tls-key-file-pass", "sesame"), ["CONFIG", "SET", "maxmemory", "0", hidden, hidden]),
-             (("SENTINEL", "SET", "tea", "auth-pass", "sesame"), ["SENTINEL", "SET", hidden, hidden, hidden]),
-             (("sesame",), None), (("WAIT", 5, 1), None),
-             (("MULTI",), ["MULTI"]), (("SET", "tea", "green"), None), (("ACL", "SETUSER", "bob", ">sesame"), None),
-             (("EXEC",), ["EXEC", "SET tea", "ACL"])]
-    with contextlib.suppress(ReplyError):
-        client.pipeline(command for command, _ in cases)
-    found = [arguments for arguments, _ in logged(client)]
-    expect(found == [entry for _, entry in cases if entry], f"expected abridged entries without passwords, found {found}")
-    client("CONFIG", "SET", "slowlog-max-len", 2)
-    client.pipeline([("PING",)] * 3)
-    expect(client("SLOWLOG", "LEN") == 2, "expected the length to be limited")
-    client("CONFIG", "SET", "slowlog-max-len", 128, "slowlog-log-slower-than", -1)
-    client.pipeline([("SLOWLOG", "RESET"), ("KEYS", "*")])
-    expect(client("SLOWLOG", "LEN") == 0, "expected the log to be off")
-
-
-def timed(peer, kind):
-    return scrape(peer)[f'phoenix_resp_command_duration_seconds_count{{class="{kind}"}}']
-
-
-def check_durations(one, two, client):
-    client("CONFIG", "SET", "slowlog-log-slower-than", 1000)
-    before = timed(one, "quick")
-    client.pipeline([("GET", "tea")] * 500)
-    expect(1 <= timed(one, "quick") - before <= 50, "expected a pipeline of quick commands to be sampled")
-    client.pipeline([("PING",), ("SADD", "crowd", *range(20_000)), ("SUNIONSTORE", "copy", "crowd")])
-    expect(["SUNIONSTORE", "copy", "crowd"] in (arguments for arguments, _ in logged(client)), "expected a long command")
-    # In each pipeline, a quick command comes first, so that the others are timed only because they wait.
-    for kind, commands in (("consensus", [["SET", "raft:a", "1"], ["INCR", "raft:a"]]), ("consensus", [["GET", "raft:a"]]),
-                           ("forwarded", [["GET", key] for key in PLACED]), ("spanning", [["MGET", *PLACED]])):
-        until_served(one, "GET", "raft:first")
-        before = timed(one, kind)
-        two.process.send_signal(signal.SIGSTOP)
-        client.socket.sendall(b"".join(map(encode, [["PING"], *commands])))
-        client.reply()
-        time.sleep(STALL)
-        two.process.send_signal(signal.SIGCONT)
-        for _ in commands:
-            with contextlib.suppress(ReplyError):
-                client.reply()
-        found = logged(client)
-        slow = [arguments for arguments, microseconds in found if microseconds >= STALL / 2 * 1e6 and arguments in commands]
-        has_waited = slow if kind == "forwarded" else slow == commands
-        expect_timely(has_waited, f"expected {commands} to have waited for a stopped peer, found {found}")
-        expect(timed(one, kind) - before >= len(slow), f"expected {commands} in the histogram '{kind}'")
-
-
 def check_memory(one, client):
     for prefix in "m", "raft:m", "p:{0}", "p:{1}", "p:{2}", "p:{3}":
         client.pipeline([("SET", prefix + "small", "x"), ("SET", prefix + "large", "x" * 100_000), ("SET", prefix + "gone", 1),
@@ -140,26 +63,20 @@ def check_memory(one, client):
     expect(re.search(r"Biggest string found .*large.* has 1\d{5} bytes", text), f"expected the largest key from --memkeys, found:\n{text}")
 
 
-def check_scripts(one, client):
-    if error := error_of(client, "EVAL", "return 1", 0):
-        return say(f"scripts are left out: {error}")
-    delete = "redis.pcall('del', KEYS[1])"
-    for script, *keys in ((delete, "app_cache:sesame"), (delete, "app_cache:sesame:2"), (delete, "sesame"), (delete, "sesame12345:lock"),
-                          ("redis.pcall('spop', KEYS[1])", "jobs_sesame"), ("return 1", "raft:a", "mixed.sesame"),
-                          ("redis.pcall('get', 'undeclared/sesame')", "raft:a")):
-        error_of(client, "EVAL", script, len(keys), *keys)
-    found = re.findall(r"phoenix_refused_script\d+:(.*)\r", client("INFO", "refusals"))
-    strict, both = "flags=--consensus-prefix", "flags=--consensus-prefix|--script-overwrite-prefix"
-    # The last script runs at the leader.
-    expect(set(found) - {f"prefix=undeclared/,{strict},count=1"} ==
-           {f"prefix=(other),{both},count=2", f"prefix=app_cache:,{both},count=2", f"prefix=jobs_,{strict},count=1",
-            f"prefix=mixed.,{strict},count=1"}, f"expected prefixes and flags in INFO, found {found}")
-    log = one.log_text()
-    expect(log.count("--consensus-prefix 'app_cache:', or --script-overwrite-prefix 'app_cache:'") == 1 and "sesame" not in log,
-           f"expected one warning with the prefix, and no whole key: {log}")
-    client.pipeline(("EVAL", delete, 1, f"{number}:x") for number in range(40))
-    series = {name: value for name, value in scrape(one).items() if name.startswith("phoenix_resp_refused_scripts_total")}
-    expect(len(series) == 17 and sum(series.values()) == 42 + len(found), f"expected 16 prefixes and the rest, found {series}")
+def check_info(peer):
+    def info():
+        return dict(re.findall(r"^([^#:\s]+):(.*)\r", ask(peer, "INFO"), re.M))
+
+    before, _, after = info(), ask(peer, "ECHO", "x" * 500_000), info()
+    expect((before["tcp_port"], before["process_id"]) == (str(peer.port), str(peer.process.pid)), f"expected the port and the id in {before}")
+    for name in "total_net_input_bytes", "total_net_output_bytes":
+        expect(500_000 < int(after[name]) - int(before[name]) < 550_000, f"expected {name} to count an ECHO once")
+    with peer.client() as client:
+        client("SET", "brief", 1, "PX", 50)
+        client.socket.sendall(encode(("WAIT", 5, 0)))
+        within(20, lambda: info()["blocked_clients"] == "1", "a blocked client")
+    within(20, lambda: info()["blocked_clients"] == "0", "the blocked client to leave")
+    within(20, lambda: info()["expired_keys"] == "1", "an expired key")
 
 
 def check_crashes(cluster):
@@ -179,14 +96,10 @@ def check_crashes(cluster):
 
 def check(given, _):
     with Cluster(given.program) as cluster:
-        one, two = start_peers(cluster, 2, 1)
+        one, _ = start_peers(cluster, 2, 1)
+        check_info(one)
         with one.client() as client:
-            check_entries(client)
-            check_durations(one, two, client)
             check_memory(one, client)
-            check_scripts(one, client)
-        undeclared = 'phoenix_resp_refused_scripts_total{prefix="undeclared/"}'
-        expect(not ask(one, "INFO", "refusals").count("_script") or undeclared in scrape(one) | scrape(two), f"expected {undeclared}")
         check_crashes(cluster)
 
 

@@ -20,8 +20,6 @@ STRINGS_MAX = ELEMENTS_MAX = 200 # for each kind
 REGISTERS = [f"raft:register:{number}" for number in range(3)]
 PAUSE = 0.09 # the mean time between two steps of a client, in seconds
 OUTAGES = ("CLUSTERDOWN", "UNKNOWN", "LOADING", "TRYAGAIN")
-COUNT = "return redis.call('incrby', KEYS[1], ARGV[1])"
-SWAP = "local old = redis.call('get', KEYS[1]) or '' if old == ARGV[1] then redis.call('set', KEYS[1], ARGV[2]) end return old"
 UNIQUE = itertools.count(1)
 
 Grant = namedtuple("Grant", "fence granted valid_until")
@@ -81,7 +79,6 @@ class Writer:
         number, amount = self.random.randrange(4), self.random.randint(1, 9)
         counter = f"counter:{number}"
         name, command = self.random.choice(((counter, ("INCRBY", self.key(counter), amount)),
-                                            (counter, ("EVAL", COUNT, 1, self.key(counter), amount)),
                                             (f"hash {number}", ("HINCRBY", self.key("hash"), number, amount))))
         with self.ledger.lock:
             self.ledger.sent[name] += amount
@@ -162,8 +159,9 @@ class Histories:
                 seen = client("GET", key) or ""
             elif action == "write":
                 client("SET", key, written)
-            elif (found := client("EVAL", SWAP, 1, key, seen, written)) != seen:
-                seen, written = found, None
+            elif not client("SET", key, written, *(("IFEQ", seen) if seen else ("NX",))):
+                written = None # the swap has failed, so the operation becomes a read
+                seen = client("GET", key) or ""
         except (OSError, ReplyError) as error:
             # CLUSTERDOWN promises that the command was not applied.
             if written and not str(error).startswith("CLUSTERDOWN"):

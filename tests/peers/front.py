@@ -13,7 +13,7 @@ from peers.resp import Client, ReplyError
 
 HOST = "127.0.0.1"
 CHUNK = 1 << 16
-CONTAINERS = ("CLIENT", "COMMAND", "CONFIG", "SCRIPT") # commands with subcommands
+CONTAINERS = ("CLIENT", "COMMAND", "CONFIG") # commands with subcommands
 
 
 class Incomplete(Exception):

@@ -17,7 +17,6 @@ from raft_group import Admin, start_group
 
 ELEMENTS = 100_000
 TURN_MS_MAX = 30
-SCRIPT = "local x = 0 for i = 1, 200000 do x = x + i end return redis.call('incr', KEYS[1])"
 
 
 class Turns:
@@ -74,8 +73,6 @@ def measure(given, random):
                 lambda: (fill("HSET", prefix + "hash", "v"), fill("SADD", prefix + "set")))
             for command, key in ("HGETALL", "hash"), ("SMEMBERS", "set"):
                 yield f"{command}, {kind}", not prefix, turns.of(lambda: [c(command, prefix + key) for c in clients])
-            yield f"300 pipelined scripts, {kind}", True, turns.of(
-                lambda: one.pipeline([("EVAL", SCRIPT, 1, prefix + "n")] * 300))
         yield "a snapshot", True, turns.of(fill_journal, 1)
         yield "a transfer that changes all fields of a hash", False, turns.of(miss_entries, 1)
         yield "a backup", True, turns.of(

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands of docs/operating/moving-data.md move all keys from redis-server to a cluster and back."""
+"""The commands of docs/operating/moving-data.md move all keys from redis-server to a cluster."""
 
 import re
 import subprocess
@@ -39,8 +39,8 @@ def contents(server):
 
 def check(given, random):
     judge.tool("redis-cli")
-    program, admin = judge.tool("redis-server", "redis-server"), judge.program_beside(given.program, "admin").resolve()
-    way_in, by_rewrite, way_out = re.findall(r"(?:^    .*\n)+", PAGE.read_text(), re.M)
+    program = judge.tool("redis-server", "redis-server")
+    commands, = re.findall(r"(?:^    .*\n)+", PAGE.read_text(), re.M)
     with Cluster(given.program) as cluster:
         _, peer = start_group(cluster, 2)
         port = free_ports(1)[0]
@@ -51,7 +51,7 @@ def check(given, random):
         wanted = contents(redis)
 
         def shell(script, status=0):
-            words = {"6379": port, "6401": peer.port, "phoenix-admin": f"'{admin}'"}
+            words = {"6379": port, "6401": peer.port}
             script = re.sub("|".join(words), lambda found: str(words[found[0]]), script)
             done = subprocess.run(["sh", "-ec", script], cwd=cluster.folder, capture_output=True, timeout=120)
             expect(done.returncode == status, f"expected status {status} from {script}, found {done.returncode}: {done.stderr[-500:]}")
@@ -62,21 +62,13 @@ def check(given, random):
             wrong = [key for key in wanted.keys() | found.keys() if wanted.get(key) != found.get(key)]
             expect(not wrong, f"expected the original keys at {server.name}, but these differ: {wrong[:10]}")
 
-        ask(peer, "SADD", "set", "replaced")
-        shell(way_in)
+        shell(commands)
         expect_all(peer)
-        ask(redis, "FLUSHALL")
-        shell(way_out)
-        expect_all(redis)
-        wide = shell("phoenix-admin export 127.0.0.1:6401 --pattern '*wid[e]'")
-        expect(wide.stdout.count(b"HSET") == 6 and b"exported: 2," in wide.stderr, "expected two keys in three pieces each")
-        shell("phoenix-admin export 127.0.0.1:6401 --pattern n1 > /dev/full", 2)
 
         with redis.client() as client:
             client.pipeline([("LPUSH", "jobs", 1), ("SELECT", 1), ("SET", "n2", "of another database")])
-        expect(b"list 'jobs'" in shell(way_in, 1).stderr, "expected the export to name the list")
         ask(peer, "FLUSHALL")
-        expect(b"errors: 3," in shell(by_rewrite, 1).stdout, "expected errors for the list and the other database")
+        expect(b"errors: 3," in shell(commands, 1).stdout, "expected errors for the list and the other database")
         expect_all(peer)
 
 

@@ -3,7 +3,7 @@
 
   programs.py PHOENIX_PEER [--install] [--only NAME] [--rounds N] [--seed N]
 
-The programs are PHP's session handler, Django's cache (python3-django-redis) and rspamd's Bayes filter from Debian, and connect-redis
+The programs are PHP's session handler and Django's cache (python3-django-redis) from Debian, and connect-redis
 and keyv from npm. Each uses its own Redis client and connects through a load balancer. The test writes and checks the data through the
 program itself: before a peer is killed, while the first peer is stopped, and while the second peer is stopped.
 --install installs missing programs with apt-get and npm; the npm packages go to a temporary folder. Programs that are not installed are
@@ -43,7 +43,8 @@ def opener(*handlers):
 
 
 class Program(Process):
-    """A program that serves HTTP on loopback. This object also records the data that the program must return."""
+    """A program that serves HTTP on loopback. Its pages set, show and delete values, each of which belongs to a visitor
+    with separate cookies. This object also records the data that the program must return."""
 
     packages = () # Debian packages
     modules = () # npm packages
@@ -52,7 +53,7 @@ class Program(Process):
         self.store, self.folder, self.random = store, folder, random
         port = free_ports(1)[0]
         super().__init__(self.name, self.line(port), port, folder / "program.log")
-        self.content = {}
+        self.content, self.visitors, self.brief = {}, {}, None
 
     def answers(self):
         expect(self.is_running(), f"{self.name} ended: {self.log_text()[-1000:]}")
@@ -77,15 +78,6 @@ class Program(Process):
                 errors.append(f"{error}: {error.read().decode()[:300]}" if isinstance(error, urllib.error.HTTPError) else error)
                 time.sleep(0.05)
         return within(RETRY_SECONDS, answer, lambda: f"{self.name} to answer (last error: {errors[-1]})")[0]
-
-
-class Pages(Program):
-    """A program whose pages set, show and delete values. Each value belongs to a visitor with separate cookies."""
-
-    def __init__(self, *given):
-        super().__init__(*given)
-        self.visitors = {}
-        self.brief = None
 
     def ask(self, key, **options):
         visitor = self.visitors.setdefault(key, opener(urllib.request.HTTPCookieProcessor(CookieJar())))
@@ -118,7 +110,7 @@ class Pages(Program):
         return f"{sum(value is not None for value in self.content.values())} values"
 
 
-class Php(Pages):
+class Php(Program):
     name = "PHP session handler"
     packages = ("php-cli", "php-redis")
 
@@ -127,7 +119,7 @@ class Php(Pages):
                 "-S", f"{HOST}:{port}", APPS / "session.php"]
 
 
-class Django(Pages):
+class Django(Program):
     name = "Django cache"
     packages = ("python3-django-redis",)
 
@@ -135,7 +127,7 @@ class Django(Pages):
         return ["/usr/bin/python3", "-B", APPS / "cache.py", port, self.store]
 
 
-class Node(Pages):
+class Node(Program):
     script = None
 
     def line(self, port):
@@ -152,73 +144,7 @@ class Keyv(Node):
     modules = ("keyv", "@keyv/redis")
 
 
-class Rspamd(Program):
-    """Trains the filter with some mails. The filter's verdicts on other mails must not change when a peer is killed."""
-
-    name = "rspamd Bayes filter"
-    packages = ("rspamd",)
-    words = {"ham": "agenda budget colleague draft lunch meeting minutes notes office plan project report review team".split(),
-             "spam": "bonus casino cheap claim click discount dollars lottery million offer pills prize urgent winner".split()}
-
-    def __init__(self, *given):
-        super().__init__(*given)
-        (self.folder / "top-level-domains").write_text("org\n")
-        self.learned, self.learned_spam = 0, []
-        self.asked = [self.mail(kind, 0.5, sentences=3) for kind in self.words for _ in range(5)]
-        self.verdicts = None
-
-    def line(self, port):
-        return ["rspamd", "--no-fork", "--insecure", "--config", APPS / "rspamd.conf", "--var", f"FOLDER={self.folder}",
-                "--var", f"PORT={port}", "--var", f"STORE_PORT={self.store}"]
-
-    def mail(self, kind, foreign=0.2, sentences=20):
-        """Returns a mail of this kind. With probability `foreign`, each noun is taken from the other kind's words."""
-        other = "spam" if kind == "ham" else "ham"
-
-        def noun():
-            return self.random.choice(self.words[other if self.random.random() < foreign else kind])
-        # The text has common English words, so that rspamd always detects the same language and uses the same stemmer.
-        text = "\r\n".join(f"This is the {noun()} that you should have from them, and their {noun()} was not there." for _ in range(sentences))
-        return (f"From: <a@example.org>\r\nTo: <b@example.org>\r\nSubject: news\r\nDate: Fri, 1 Mar 2024 10:00:00 +0000\r\n"
-                f"Message-ID: <{self.random.getrandbits(64)}@example.org>\r\n\r\n{text}\r\n").encode()
-
-    def learn(self, kind, mail):
-        """Trains the filter with a mail. Returns False if the filter had already learned it."""
-        answer = json.loads(self.request(f"/learn{kind}", mail))
-        if "success" not in answer and "already learned" not in answer["error"]:
-            raise ConnectionError(answer["error"])
-        return "success" in answer
-
-    def write(self):
-        for number in range(WRITES):
-            kind = "ham" if number % 2 else "spam"
-            mail = self.mail(kind)
-            self.insist(lambda: self.learn(kind, mail))
-            self.learned += 1
-            if kind == "spam":
-                self.learned_spam.append(mail)
-        self.verdicts = self.classify()
-
-    def classify(self):
-        found = []
-        for mail in self.asked:
-            symbols = self.insist(lambda: json.loads(self.request("/checkv2", mail)))["symbols"]
-            found.append({name: symbol.get("options") for name, symbol in symbols.items() if name.startswith("BAYES")})
-        return found
-
-    def check(self):
-        found = self.classify()
-        expect(found == self.verdicts, f"expected rspamd to classify as before, {self.verdicts}, found {found}")
-        for mail in self.learned_spam: # rspamd does not remember learned ham, not even with redis-server
-            expect(not self.insist(lambda: self.learn("spam", mail)), "expected rspamd to remember the learned spam")
-
-    def finish(self):
-        expect(any("BAYES_SPAM" in each for each in self.verdicts) and any("BAYES_HAM" in each for each in self.verdicts),
-               f"expected rspamd to recognize ham and spam, found {self.verdicts}")
-        return f"{self.learned} mails"
-
-
-PROGRAMS = (Php, Django, Rspamd, ConnectRedis, Keyv)
+PROGRAMS = (Php, Django, ConnectRedis, Keyv)
 
 
 def is_installed(package):

@@ -4,7 +4,7 @@
   pubsub.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
 In each round, a client subscribes to a new channel, and a client of another peer at once writes a key and publishes. The message must
-arrive, and the key must be there. The test also checks the replies, the order, permissions, and a subscriber that reads nothing.
+arrive, and the key must be there. The test also checks the replies, the order, and a subscriber that reads nothing.
 """
 
 import judge
@@ -78,37 +78,6 @@ def check_handover(here, there, key):
         expect_equal(reader("PING"), ["pong", ""])
 
 
-def check_aborted_block(here, there):
-    with here.client() as writer, there.client() as reader:
-        reader("SUBSCRIBE", "aborted")
-        writer.pipeline([("WATCH", "raft:w"), ("INCR", "raft:w"), ("MULTI",), ("PUBLISH", "aborted", "1"), ("EXEC",),
-                         ("PUBLISH", "aborted", "2")])
-        expect_equal(reader.reply(), ["message", "aborted", "2"])
-
-
-def check_scripts(here, there):
-    with here.client() as writer, there.client() as reader:
-        try:
-            writer("EVAL", "return 1", 0)
-        except ReplyError as refused:
-            return expect("built without Lua" in str(refused), f"expected a script to run, found {refused}")
-        reader("SUBSCRIBE", "scripted")
-        for key in ("counted", "raft:counted"):
-            expect_equal(writer("EVAL", "return redis.call('publish', 'scripted', redis.call('incr', KEYS[1]))", 1, key), 1)
-            expect_equal([reader.reply(), reader("PING")], [["message", "scripted", "1"], ["pong", ""]])
-
-
-def check_permissions(peer):
-    with peer.client() as admin, peer.client() as ann:
-        admin("ACL", "SETUSER", "ann", "on", ">tea", "+@all", "resetchannels", "&own?")
-        ann("AUTH", "ann", "tea")
-        for request in [("PUBLISH", "other", "own1"), ("SUBSCRIBE", "own1", "other"), ("PSUBSCRIBE", "own*")]:
-            expect_error(ann, "NOPERM", *request)
-        ann.pipeline([("PUBLISH", "own1", "other"), ("PSUBSCRIBE", "own?"), ("SUBSCRIBE", "own1")])
-        expect_equal(admin.pipeline([("ACL", "SETUSER", "ann", "resetchannels"), ("PUBLISH", "own1", "secret")]), ["OK", 0])
-        expect_equal(ann.socket.recv(100), b"")
-
-
 def check_slow_subscriber(peer):
     with peer.client() as writer, peer.client() as slow, peer.client() as fast:
         slow("SUBSCRIBE", "flood")
@@ -143,12 +112,9 @@ def judge_pubsub(given, random):
             check_replies(there, peers[0])
             check_order(peers[0], there)
             check_slow_subscriber(there)
-        check_permissions(peers[0])
         check_waiting_subscriber(*peers[1:])
-        check_aborted_block(*peers[1:])
-        check_scripts(*peers[1:])
         for number in range(given.rounds):
-            check_handover(*random.sample(peers, 2), random.choice(["", "raft:"]) + f"task-{number}")
+            check_handover(*random.sample(peers, 2), f"task-{number}")
         with peers[0].client() as writer, peers[2].client() as reader:
             reader("SUBSCRIBE", "last")
             peers[2].kill()

@@ -5,7 +5,7 @@
 
 The test sends the same requests to a peer and to that server. First comes a list of commands with their options and
 errors, in RESP2 and RESP3. Each round then sends more than 10,000 random commands on a few ordinary keys, with MULTI
-blocks, scripts and expiring keys. As many use consensus keys, with WATCH and a second client. The table `DIFFERENT` and
+blocks and expiring keys. As many use consensus keys, with WATCH and a second client. The table `DIFFERENT` and
 the class `Server` list the intended differences. The test is skipped if the server is not installed.
 """
 
@@ -290,8 +290,8 @@ GETRANGE K I I|SUBSTR K N N|GETBIT K I|GETBIT K N|BITCOUNT K|BITCOUNT K P P|BITC
         "[copy]": "REPLACE|replace|DB 0|DB -1|DB",
     }
 
-    def __init__(self, random, is_valkey, has_scripts):
-        self.random, self.is_valkey, self.has_scripts = random, is_valkey, has_scripts
+    def __init__(self, random, is_valkey):
+        self.random, self.is_valkey = random, is_valkey
         lines = self.FORMS.strip().splitlines() + [self.VALKEY_FORMS] * is_valkey
         self.forms = [form.split() for line in lines for form in line.split("|")]
 
@@ -300,17 +300,7 @@ GETRANGE K I I|SUBSTR K N N|GETBIT K I|GETBIT K N|BITCOUNT K|BITCOUNT K P P|BITC
         words = [form[0], *(word for part in form[1:] for word in self.words(part))]
         if self.is_refused(words):
             return self.draw()
-        return self.in_script(words) if self.has_scripts and self.random.random() < 0.2 else words
-
-    def in_script(self, words):
-        """Returns an EVAL that runs the request, or the request itself if it does not suit a script."""
-        keys = [self.KEYS[0]] if words == ["TIME"] else [word for word in words if word in (*self.KEYS, "raft:sum")]
-        # A peer words the refusal of these like Valkey.
-        is_invalid = words[0] in ("NOSUCH", "WATCH") or words[:-1] == ["SET"]
-        if not keys or expires_at_once(words) or (is_invalid and not self.is_valkey):
-            return words
-        source = f"redis.setresp({self.random.choice('23')}) return redis.pcall(unpack(ARGV))"
-        return ["EVAL", source, str(len(keys)), *keys, *words]
+        return words
 
     def is_refused(self, words):
         """True if a peer refuses the request on this kind of key, as documented."""
@@ -351,8 +341,8 @@ INCRBYFLOAT raft:sum D|INCRBYFLOAT raft:sum D|HINCRBYFLOAT raft:sum a D|HINCRBYF
 """
     OTHERS = ("KEYS", "DBSIZE", "FLUSHDB")
 
-    def __init__(self, random, is_valkey, has_scripts):
-        super().__init__(random, is_valkey, has_scripts)
+    def __init__(self, random, is_valkey):
+        super().__init__(random, is_valkey)
         # Expiry takes an unknown time, since it needs a Raft log entry. So deadlines here are either past or far off.
         self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
         self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
@@ -387,8 +377,6 @@ def without_order(words, reply):
 
 def is_same(theirs, words, found, expected, begun):
     """The servers compute a TTL at different times, but both after the session has `begun`."""
-    if words[0] == "EVAL":
-        words = words[3 + int(words[2]):]
     return (is_near_ttl(words, found, expected, 1 + int(time.monotonic() - begun)) or theirs.excuses(words, found, expected)
             or without_order(words, found) == without_order(words, expected))
 
@@ -453,17 +441,14 @@ def judge_replies(given, random):
                         cluster.folder / "redis.log")
         cluster.others.append(redis)
         redis.start().ready()
-        peer = cluster.mesh(("auto",), options=("--script-overwrite-prefix", "k"))[0]
+        peer = cluster.mesh(("auto",))[0]
         is_valkey = Server(port).is_valkey
-        has_scripts = Client(peer.port).ask(["EVAL", "return 1", "0"]) == (b":", b"1")
-        if not has_scripts:
-            say("left out: scripts, since the peer was built without Lua")
         compare_list(port, peer.port)
-        requests = Requests(random, is_valkey, has_scripts)
+        requests = Requests(random, is_valkey)
         compared = sum(compare_session(port, peer.port, requests, random.choice("23")) for _ in range(70 * given.rounds))
         say(f"{compared} replies to random requests on ordinary keys agree")
         expect(Client(peer.port).ask(["PHOENIX.RAFT", "BOOTSTRAP"]) == (b"+", b"OK"), "expected the group to be founded")
-        requests, sessions = AgreedRequests(random, is_valkey, has_scripts), (30 if given.short else 70) * given.rounds
+        requests, sessions = AgreedRequests(random, is_valkey), (30 if given.short else 70) * given.rounds
         compared = sum(compare_agreed_session(port, peer.port, requests, random.choice("23")) for _ in range(sessions))
         say(f"{compared} replies to random requests on consensus keys agree")
 

@@ -15,7 +15,6 @@ from peers.processes import Cluster, expect_timely, within
 from peers.resp import ReplyError, encode
 from raft_group import ask, start_group
 
-SCRIPT = "local x = 0 for i = 1, 400000 do x = x + i end return redis.call('incr', KEYS[1])"
 MEMBERS = 1000
 
 
@@ -45,18 +44,15 @@ def run(given, _):
     count = given.rounds
     with Cluster(given.program) as cluster:
         peers = start_group(cluster, 2, ("--placed-prefix", "p:", "--placed-shards", 2, "--placed-factor", 1))
-        if not is_served(peers[0], "EVAL", "return 1", 0):
-            judge.skip("the peer was built without Lua")
         for key in "set", "p:set", "raft:set":
             within(30, lambda: is_served(peers[0], "SADD", key, *range(MEMBERS)), f"{key} to be written")
-        commands = {"scripts": lambda prefix: [("EVAL", SCRIPT, 1, prefix + "count")],
-                    "blocks": lambda prefix: [("MULTI",), ("EVAL", SCRIPT, 1, prefix + "count"), ("GET", prefix + "count"), ("EXEC",)],
+        commands = {"blocks": lambda _: [("MULTI",), ("SINTERCARD", 8, *["set"] * 8), ("INCR", "count"), ("EXEC",)],
                     "intersections": lambda prefix: [("SINTERCARD", 8, *[prefix + "set"] * 8)]}
         slow = []
         for name, make in commands.items():
             for prefix, entry in ("", peers[0]), ("raft:", peers[0]), ("p:", peers[0]), ("p:", peers[1]):
                 if name == "blocks" and prefix:
-                    continue  # these take the path of scripts
+                    continue
                 one = min(measure(peers, entry, make(prefix), 1, 1) for _ in range(2))
                 for clients in 1, count:
                     longest = measure(peers, entry, make(prefix), count, clients)
@@ -65,7 +61,7 @@ def run(given, _):
                     if longest > 5 + 6 * one:
                         slow.append(what)
         expect_timely(not slow, f"expected turns of a few commands, found longer ones for {slow}")
-        expect(ask(peers[1], "GET", "p:count") == str(2 * (2 + 2 * count)), "expected each script to run once")
+        expect(ask(peers[0], "GET", "count") == str(2 + 2 * count), "expected each block to run once")
 
 
 if __name__ == "__main__":

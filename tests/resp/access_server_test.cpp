@@ -190,9 +190,7 @@ struct site {
 };
 
 access_options with_password() {
-    access_options made;
-    made.users.push_back(make_default_user("pw"));
-    return made;
+    return {.passwords = {"pw"}};
 }
 
 std::string repeated(const std::string& text, int count) {
@@ -225,14 +223,16 @@ BOOST_AUTO_TEST_CASE(only_loopback_addresses_and_unix_sockets_are_local) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(protected_mode_refuses_other_machines_until_there_is_a_password) {
+BOOST_AUTO_TEST_CASE(protected_mode_refuses_other_machines_unless_there_is_a_password) {
     site at;
     const std::string denied = "-" + std::string(protected_mode_error) + "\r\n<end>";
     BOOST_TEST(at.connect(at.elsewhere).received == denied);
     BOOST_TEST(at.connect(at.elsewhere, tls_port, true).received == denied);
     BOOST_TEST(at.has_logged("in protected mode"));
-    BOOST_TEST(at.ask(at.connect(at.server), "ACL SETUSER default >pw\r\n") == "+OK\r\n");
-    BOOST_TEST(at.ask(at.connect(at.elsewhere), "AUTH pw\r\nPING\r\n") == "+OK\r\n+PONG\r\n");
+    BOOST_TEST(at.ask(at.connect(at.server), "PING\r\n") == "+PONG\r\n");
+
+    site guarded(with_password());
+    BOOST_TEST(guarded.ask(guarded.connect(guarded.elsewhere), "AUTH pw\r\nPING\r\n") == "+OK\r\n+PONG\r\n");
 
     access_options open;
     open.is_protected = false;
@@ -252,13 +252,6 @@ BOOST_AUTO_TEST_CASE(requests_are_small_until_a_login_and_again_after_reset) {
     BOOST_TEST(at.ask(at.connect(at.server),
                       "AUTH pw\r\n*1\r\n$5\r\nRESET\r\n" + set_request(1'000'000).substr(0, 900'000))
                    .starts_with("+OK\r\n+RESET\r\n-ERR Protocol error"));
-}
-
-BOOST_AUTO_TEST_CASE(the_key_of_a_large_value_is_checked) {
-    site at;
-    visitor& ann = at.connect(at.server);
-    BOOST_TEST(at.ask(ann, "ACL SETUSER default resetkeys ~b\r\n" + set_request(300'000))
-                   .starts_with("+OK\r\n-NOPERM"));
 }
 
 BOOST_AUTO_TEST_CASE(a_stranger_cannot_pile_up_replies) {
@@ -375,59 +368,30 @@ BOOST_AUTO_TEST_CASE(a_request_that_is_too_large_for_the_free_memory_is_skipped_
                refusal);
 }
 
-BOOST_AUTO_TEST_CASE(the_connections_of_a_deleted_user_are_closed_even_while_they_wait) {
-    site at(with_password());
-    visitor& admin = at.connect(at.elsewhere);
-    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\n") == "+OK\r\n+OK\r\n");
-    visitor& idle = at.connect(at.elsewhere, tls_port, true);
-    visitor& waiting = at.connect(at.elsewhere);
-    visitor& deleting = at.connect(at.elsewhere);
-    BOOST_TEST(at.ask(idle, "AUTH ann x\r\n") == "+OK\r\n");
-    BOOST_TEST(at.ask(waiting, "AUTH ann x\r\nWAIT 5 0\r\n") == "+OK\r\n");
-    BOOST_TEST(at.ask(deleting, "AUTH ann x\r\nACL DELUSER ann\r\nPING\r\n") == "+OK\r\n:1\r\n<end>");
+BOOST_AUTO_TEST_CASE(client_kill_closes_the_connections_that_match_all_filters_even_while_they_wait) {
+    site at;
+    visitor& admin = at.connect(at.server);
+    visitor& idle = at.connect(at.server, tls_port, true);
+    visitor& waiting = at.connect(at.server);
+    visitor& killing = at.connect(at.server);
+    const auto kill_command = [&](visitor& client) {
+        const std::string id = at.ask(client, "CLIENT ID\r\n");
+        return "CLIENT KILL ID " + id.substr(1, id.size() - 3);
+    };
+    const std::string kill_idle = kill_command(idle);
+    const std::string kill_waiting = kill_command(waiting);
+    const std::string kill_self = kill_command(killing);
+    BOOST_TEST(at.ask(waiting, "WAIT 5 0\r\n").empty());
+    BOOST_TEST(at.ask(admin, kill_idle + " ADDR a:1\r\nCLIENT KILL a:1\r\n") ==
+               ":0\r\n-ERR No such client\r\n");
+    BOOST_TEST(
+        at.ask(admin, "CLIENT KILL USER default\r\n").starts_with("-ERR option CLIENT KILL USER is not"));
+    BOOST_TEST(at.ask(killing, kill_idle + "\r\n" + kill_waiting + "\r\n" + kill_self + "\r\n") ==
+               ":1\r\n:1\r\n:0\r\n");
     BOOST_TEST(idle.received == "<end>");
     BOOST_TEST(waiting.received == "<end>");
+    BOOST_TEST(at.ask(killing, kill_self + " SKIPME no\r\nPING\r\n") == ":1\r\n<end>");
     BOOST_TEST(at.ask(admin, "PING\r\n") == "+PONG\r\n");
-}
-
-BOOST_AUTO_TEST_CASE(client_kill_closes_the_connections_that_match_all_filters) {
-    site at(with_password());
-    visitor& admin = at.connect(at.elsewhere);
-    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\n") == "+OK\r\n+OK\r\n");
-    visitor& waiting = at.connect(at.elsewhere);
-    visitor& killing = at.connect(at.elsewhere);
-    BOOST_TEST(at.ask(waiting, "AUTH ann x\r\nWAIT 5 0\r\n") == "+OK\r\n");
-    BOOST_TEST(at.ask(admin, "CLIENT KILL USER ann ID 1\r\nCLIENT KILL USER bob\r\nCLIENT KILL a:1\r\n") ==
-               ":0\r\n-ERR No such user 'bob'\r\n-ERR No such client\r\n");
-    BOOST_TEST(at.ask(killing, "AUTH ann x\r\nCLIENT KILL USER ann\r\n") == "+OK\r\n:1\r\n");
-    BOOST_TEST(waiting.received == "<end>");
-    BOOST_TEST(at.ask(killing, "CLIENT KILL USER ann SKIPME no\r\nPING\r\n") == ":1\r\n<end>");
-    BOOST_TEST(at.ask(admin, "PING\r\n") == "+PONG\r\n");
-}
-
-BOOST_AUTO_TEST_CASE(a_file_is_loaded_completely_or_not_at_all) {
-    access_options access = with_password();
-    access.acl_file = "/users.acl";
-    site at(access);
-    const auto load = [&](visitor& client, const std::string& text) {
-        at.store("/users.acl", text);
-        return at.ask(client, "ACL LOAD\r\n");
-    };
-    visitor& admin = at.connect(at.elsewhere);
-    visitor& ann = at.connect(at.elsewhere);
-    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\nACL SAVE\r\nACL SETUSER "
-                             "bob\r\nACL LOAD\r\nACL USERS\r\n") ==
-               "+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n*2\r\n$3\r\nann\r\n$7\r\ndefault\r\n");
-    BOOST_TEST(at.ask(ann, "AUTH ann x\r\n") == "+OK\r\n");
-    const std::string before = at.ask(admin, "ACL LIST\r\n");
-    const std::string default_line = "user default on >pw +@all\n";
-    BOOST_TEST(load(admin, default_line + "user bob +nosuch\n")
-                   .starts_with("-ERR /users.acl: line 2: rule 1: Unknown command"));
-    BOOST_TEST(load(admin, "").starts_with("-ERR /users.acl: expected a line for the user 'default'"));
-    BOOST_TEST(at.ask(admin, "ACL LIST\r\n") == before);
-    BOOST_TEST(load(admin, default_line + "user ann on nopass +acl\n") == "+OK\r\n");
-    BOOST_TEST(at.ask(ann, "PING\r\n").starts_with("-NOPERM"));
-    BOOST_TEST(load(ann, default_line) == "+OK\r\n<end>");
 }
 
 BOOST_AUTO_TEST_CASE(stalled_handshakes_are_bounded_in_number_and_time) {

@@ -274,8 +274,7 @@ void reply_parser::end_value() {
 
 net::task<reply> connection::ask(std::vector<std::string> command) {
     try {
-        const std::string no_header;
-        co_return co_await exchange(encode_request(command), no_header, reply_bytes_max);
+        co_return co_await exchange(encode_request(command));
     } catch (const std::system_error& e) {
         if (has_replied_) {
             throw;

@@ -76,7 +76,7 @@ def try_shared(work):
     run("meson", "setup", build, ROOT, "--buildtype=plain", "--unity=on", "--unity-size=128", "--default-library=shared",
         f"--prefix={prefix}", "--libdir=lib64", "-Dtests=false", "-Dbenchmarks=false")
     run("ninja", "-C", build, "-j", len(os.sched_getaffinity(0)), "install")
-    for program in ("peer", "bench", "admin", "top"):
+    for program in ("peer", "bench", "admin"):
         run(prefix / f"bin/phoenix-{program}", "--help")
     search = os.pathsep.join(filter(None, [f"{prefix}/lib64/pkgconfig", os.environ.get("PKG_CONFIG_PATH")]))
     flags = run("pkg-config", "--cflags", "--libs", "phoenix_replication", env={**os.environ, "PKG_CONFIG_PATH": search})

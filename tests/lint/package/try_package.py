@@ -34,7 +34,7 @@ def main():
 
     for program in ("phoenix-peer", "phoenix-bench"):
         run(prefix / "bin" / program, "--version")
-    for program, flag in (("peer", "check-config"), ("bench", "sweep"), ("admin", "repair"), ("top", "batch")):
+    for program, flag in (("peer", "check-config"), ("bench", "sweep"), ("admin", "repair")):
         page = gzip.decompress((prefix / f"share/man/man1/phoenix-{program}.1.gz").read_bytes()).decode()
         if f"--{flag}\\fR" not in page.replace("\\-", "-").replace("\\:", ""):
             sys.exit(f"expected an entry for --{flag} in the manual page of phoenix-{program}")
