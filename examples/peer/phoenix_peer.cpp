@@ -26,7 +26,6 @@
 #include <peer/config/options.hpp>
 #include <peer/consensus/prefix_change.hpp>
 #include <peer/consensus/raft_time.hpp>
-#include <peer/protocol/scope_guard.hpp>
 #include <peer/server/crash_report.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/health_monitor.hpp>
@@ -51,7 +50,6 @@
 #include <span>
 #include <sstream>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -68,7 +66,7 @@ public:
         : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
           started_(here.now()), readiness_(here, node) {
         heap_.set(node.admin().options().memory_max);
-        replication::unstable::set_memory_gauge(node_, [this] { return used_memory() + expected_bytes_; });
+        replication::unstable::set_memory_gauge(node_, [this] { return used_memory(); });
     }
 
     node_cluster(const node_cluster&) = delete;
@@ -148,12 +146,6 @@ public:
         return heap_.measure(replication::unstable::buffers(node_).bytes());
     }
 
-    void evict_for(std::size_t bytes) override {
-        expected_bytes_ = bytes;
-        const scope_guard at_end([this] { expected_bytes_ = 0; });
-        std::ignore = replication::unstable::objects(node_).make_room();
-    }
-
     void set_memory_max(std::size_t bytes) override {
         node_.admin().set_memory_max(bytes);
         heap_.set(bytes);
@@ -211,8 +203,6 @@ private:
     net::monotonic_time started_;
     replication::readiness_probe readiness_;
     heap_limit heap_;
-    /// The argument of evict_for() while that runs, else 0.
-    std::size_t expected_bytes_ = 0;
     health_monitor health_{loop_, node_};
     bool has_rejoined_ = false;
 };
@@ -347,7 +337,6 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     executor run(keys, around,
                  {.strict_nx = options.strict_nx,
                   .memory_max = options.memory_max,
-                  .has_cache = !options.cache_prefixes.empty() || options.placed.is_cache,
                   .multi_bytes_max = options.multi_bytes_max,
                   .consensus_prefixes = options.consensus_prefixes,
                   .placed_prefixes = options.placed.prefixes});

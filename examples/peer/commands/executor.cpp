@@ -539,7 +539,7 @@ void executor::set_memory_max(std::size_t bytes) {
 }
 
 inline void executor::refuse_if_full(const command& what) {
-    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) && !keys_->make_room() &&
+    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
         peers_.used_memory() > options_.memory_max) [[unlikely]] {
         const std::vector<node_id> absent = peers_.absent_members();
         refuse("OOM command not allowed when used memory > 'maxmemory'." +

@@ -97,9 +97,6 @@ public:
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
-    /// Evicts some cached keys, as if `bytes` more were in use already.
-    virtual void evict_for(std::size_t /*bytes*/) {}
-
     /// Calls node_admin::set_memory_max().
     virtual void set_memory_max(std::size_t /*bytes*/) {}
 
@@ -248,8 +245,6 @@ struct executor_options {
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;
-    /// True if the node evicts keys before that. Only INFO and CONFIG GET need to know.
-    bool has_cache = false;
     /// Maximum size of a MULTI block, in bytes. All other clients wait while a block runs.
     std::size_t multi_bytes_max = transaction::default_bytes_max;
     /// The keys that the Raft group stores.

@@ -145,13 +145,7 @@ std::string describe_stats(const call& c, const replication::node_status& status
     text += line("total_net_input_bytes", c.owner.traffic().received_bytes);
     text += line("total_net_output_bytes", c.owner.traffic().sent_bytes);
     text += line("expired_keys", c.keys().expirations());
-    text += line("evicted_keys", status.gc.evicted_objects);
     return text;
-}
-
-/// Of Redis's policies, this is the nearest. The `volatile` ones would promise that keys without a deadline stay.
-std::string_view eviction_policy(const call& c) {
-    return c.owner.options().has_cache ? "allkeys-lru" : "noeviction";
 }
 
 std::string client_port(const call& c) {
@@ -298,7 +292,7 @@ void run_config(call& c) {
         {"databases", "1"},
         {"maxclients", std::to_string(c.owner.traffic().clients_max)},
         {"maxmemory", std::to_string(c.owner.options().memory_max)},
-        {"maxmemory-policy", std::string(eviction_policy(c))},
+        {"maxmemory-policy", "noeviction"},
         {"proto-max-bulk-len", std::to_string(largest_value(c.owner.options().memory_max))},
         {"save", ""},
     };
@@ -334,9 +328,9 @@ void run_info(call& c) {
     }
     if (section("Memory")) {
         text += describe_memory_use(c, status.memory);
-        // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
+        // Job queues read these lines to check that no key is dropped when the memory is full.
         text += line("maxmemory", c.owner.options().memory_max);
-        text += line("maxmemory_policy", eviction_policy(c));
+        text += line("maxmemory_policy", "noeviction");
         text += line("phoenix_deleted_keys", status.gc.removed_objects);
         text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
         text += line("phoenix_gc_blocked_by", status.gc.blocked_by);

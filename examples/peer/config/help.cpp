@@ -23,7 +23,6 @@ struct flag_group {
          {"--id-from-hostname", "--member", "--raft-members", "--advertise", "--voters",
           "--admit-restrictive-nodes", "--lenient-start", "--on-absence"}},
         {"Disk", {"--durability", "--backup-directory", "--copied-data", "--snapshot-compression"}},
-        {"Caches", {"--cache-prefix"}},
         {"Consensus keys",
          {"--consensus-prefix", "--strict-nx", "--election-timeout", "--election-timeout-max"}},
         {"Placed keys",

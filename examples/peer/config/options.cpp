@@ -181,8 +181,7 @@ void add_placement_flags(CLI::App& app, peer_options& made) {
         ->capture_default_str();
     app.add_flag(
            "--placed-cache", made.placed.is_cache,
-           "Placed keys are a cache: they are evicted near --memory-max, and a shard whose copies cannot be "
-           "reached starts empty, instead of failing")
+           "Placed keys are a cache: a shard whose copies cannot be reached starts empty, instead of failing")
         ->needs(prefix);
     app.add_option("--zone", made.zone,
                    "This peer's rack or data centre. The copies of a placed key go to different zones");
@@ -228,7 +227,6 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.on_copy = on_copy;
     options.snapshot_compression = snapshot_compression;
     options.memory_max = memory_max;
-    options.cache_prefixes = cache_prefixes;
     options.gc.on_absence = on_absence;
     options.updates_kept = updates_kept;
     options.recording = recording;
@@ -409,10 +407,6 @@ parsed_options parse_options(int argc, char** argv) {
                 "it, commands that add data are refused with -OOM. 0 for no limit. By default, a third of "
                 "the limit of the control group, if that has one",
                 byte_count{});
-    app.add_option_function<std::vector<std::string>>(
-        "--cache-prefix", [&made](const std::vector<std::string>& list) { made.cache_prefixes = list; },
-        "Keys that begin with this text are evicted near --memory-max, unless they are consensus keys; may "
-        "be repeated. An empty text stands for all keys. Give all peers the same list");
     bind_number(app, "--multi-bytes-max", made.multi_bytes_max,
                 "Maximum size of a MULTI block, from 1KiB to 64MiB. Other clients wait while a block runs",
                 byte_count{})
@@ -510,14 +504,6 @@ parsed_options parse_options(int argc, char** argv) {
         }
         if (made.placed.is_enabled() && made.consensus_prefixes.matches_all()) {
             throw std::invalid_argument("--placed-prefix has no effect, since all keys are consensus keys");
-        }
-        for (const std::string& each : made.cache_prefixes) {
-            if (made.consensus_prefixes.matches(each)) {
-                throw std::invalid_argument(fmt::format(
-                    "--cache-prefix: expected keys that can be evicted, found {}, which covers only "
-                    "consensus keys",
-                    quote_key(each)));
-            }
         }
         if (app.count("--metrics") > 0) {
             made.metrics = read_address("--metrics", metrics);

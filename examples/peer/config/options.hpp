@@ -53,8 +53,7 @@ struct peer_options {
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     /// Memory limit for this peer's presence entries and subscribed channels.
     std::size_t presence_bytes = phoenix::replication::presence_options().own_bytes_max;
-    std::size_t memory_max = 0; ///< 0: no limit
-    std::vector<std::string> cache_prefixes;
+    std::size_t memory_max = 0;           ///< 0: no limit
     std::chrono::milliseconds lag_max{0}; ///< 0: no limit
     /// The origin of `memory_max`, unless --memory-max was given.
     std::optional<memory_choice> default_memory;

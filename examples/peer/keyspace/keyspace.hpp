@@ -35,13 +35,15 @@ public:
 
     /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
     /// Valid until the key changes or this turn of the loop ends: small values may be packed or moved (heap.hpp).
-    [[nodiscard]] const redis_value* find(std::string_view key) const { return value_of(look_up(key)); }
+    [[nodiscard]] const redis_value* find(std::string_view key) const {
+        return value_of(objects_.find_object(type_, key));
+    }
 
     /// Returns the text of most packed strings, and leaves them packed. For other keys, returns the result of find().
     /// The text is valid until the next call.
     [[nodiscard]] std::variant<const redis_value*, std::string_view>
     find_or_peek(std::string_view key) const {
-        const phoenix::replication::stored_object* const object = look_up(key);
+        const phoenix::replication::stored_object* const object = objects_.find_object(type_, key);
         if (object != nullptr && object->is_packed() && is_surely_visible(object->index())) {
             if (const auto text = redis_value::peek_string(object->encoded_state(peeked_))) {
                 return *text;
@@ -129,10 +131,6 @@ public:
     /// Deletes a limited number of expired keys, if that is safe yet. Returns true if there may be more. A peer that is
     /// short of memory does not wait for its turn.
     [[nodiscard]] bool sweep(bool is_memory_short = false);
-
-    /// Evicts keys of any kind but consensus keys, if the memory is nearly full. Returns true if this peer has a cache,
-    /// and room for a write.
-    [[nodiscard]] bool make_room() { return objects_.make_room(); }
 
     /// Returns a time before which sweep() has nothing to do; `never` if no key has a deadline.
     [[nodiscard]] unix_milliseconds next_deadline() const noexcept;
@@ -236,15 +234,6 @@ private:
 
     [[nodiscard]] bool has_expired(const redis_value& value) const { return has_passed(value.deadline()); }
 
-    /// Returns null if there is no such object. Otherwise, it counts as read, which protects it from eviction.
-    [[nodiscard]] const phoenix::replication::stored_object* look_up(std::string_view key) const {
-        const phoenix::replication::stored_object* const object = objects_.find_object(type_, key);
-        if (object != nullptr) {
-            objects_.note_read(object->index());
-        }
-        return object;
-    }
-
     [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object* object) const {
         if (object == nullptr) {
             return nullptr;
@@ -260,9 +249,9 @@ private:
     void check_hidden(std::string_view key);
     void record_deadline(std::string_view key);
 
-    /// change() updates the counts itself. Other local changes are corrections of deadlines, and evictions.
+    /// change() updates the counts itself. Other local changes are corrections of deadlines.
     void changed_locally(const phoenix::replication::stored_object& object) noexcept override {
-        if (object.is_removed() || is_time_provisional()) [[unlikely]] {
+        if (is_time_provisional()) [[unlikely]] {
             changed_remotely(object);
         }
     }

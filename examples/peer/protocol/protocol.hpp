@@ -40,7 +40,7 @@ struct request_limits {
 };
 
 /// Returns the size of the largest value that a client may send under this memory limit, which is 0 for none. A larger
-/// share of the limit would empty a cache. The upper bound is below that of Redis, since values travel to every peer.
+/// share would leave no room for its copies. The upper bound is below that of Redis, since values travel to every peer.
 [[nodiscard]] constexpr std::size_t largest_value(std::size_t memory_max) noexcept {
     constexpr std::size_t bytes_max = 64UL * 1024 * 1024;
     return memory_max == 0 ? bytes_max

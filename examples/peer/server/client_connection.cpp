@@ -50,8 +50,6 @@ constexpr std::size_t small_output_bytes = 8UL * 1024;
 
 /// Maximum time for which a large request waits for memory to be freed.
 constexpr net::nanoseconds memory_wait_max = 50ms;
-/// The wait begins anew whenever this much was freed, since the eviction of many small keys takes longer.
-constexpr std::size_t memory_progress_bytes = 64UL * 1024;
 
 /// The delay before each -LOADING reply, since many clients retry immediately.
 constexpr net::nanoseconds loading_pause = 100ms;
@@ -455,13 +453,8 @@ net::task<std::optional<std::span<const std::byte>>> client_connection::read_lar
 
 net::task<bool> client_connection::wait_for_memory(std::size_t added, std::size_t bound) {
     cluster& peers = all_.run.peers();
-    net::monotonic_time due = net::later(loop_.now(), memory_wait_max);
-    for (std::size_t least_used = peers.used_memory(); peers.used_memory() + added > bound;) {
-        if (const std::size_t used = peers.used_memory(); used + memory_progress_bytes < least_used) {
-            least_used = used;
-            due = net::later(loop_.now(), memory_wait_max);
-        }
-        peers.evict_for(all_.memory().eviction_for(added));
+    const net::monotonic_time due = net::later(loop_.now(), memory_wait_max);
+    while (peers.used_memory() + added > bound) {
         // The buffers of earlier requests count until they are released.
         if (replication::unstable::buffers(all_.node).release_some()) {
             co_await net::next_turn();

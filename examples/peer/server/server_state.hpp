@@ -50,12 +50,6 @@ struct memory_bounds {
     /// The used memory up to which a request may be copied in order to run it.
     [[nodiscard]] std::size_t with_copies() const noexcept { return limit + limit / 6; }
 
-    /// Returns how far a cache must shrink so that copies of `bytes` stay within with_copies(). Returns 0 for a request
-    /// that would cost more than half of the limit: refusing it is better than emptying the cache.
-    [[nodiscard]] std::size_t eviction_for(std::size_t bytes) const noexcept {
-        return bytes <= limit / 2 ? bytes - std::min(bytes, with_copies() - limit) : 0;
-    }
-
     std::size_t limit;
 };
 

@@ -50,8 +50,6 @@ struct repair_options : anti_entropy_options, repair_tuning {
 };
 
 struct gc_options : retention_options, gc_tuning {
-    std::vector<std::string> cache_prefixes = {};
-
     void validate() const;
 };
 
@@ -97,7 +95,7 @@ struct service_options : hosting_options, service_tuning {
 }
 
 [[nodiscard]] inline gc_options gc_options_of(const node_options& options) {
-    return {options.gc, options.tuning.gc, options.cache_prefixes};
+    return {options.gc, options.tuning.gc};
 }
 
 [[nodiscard]] inline durability_options durability_options_of(const node_options& options) {

@@ -116,7 +116,6 @@ operation_effect carry_out(const service_state& shared, object_store& objects, c
     }
     crdt::byte_writer out;
     if (request.action == action::read && found != nullptr && is_current) {
-        objects.note_read(found->index());
         object_store::write_state(*found, request.target, out);
     } else if (request.action == action::deadline && has_content && is_current &&
                deadline != replication::detail::no_expiry) {

@@ -190,7 +190,7 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
     }
     replication::detail::shard& data = shard_.copy()->data();
     object_store& objects = data.objects();
-    if (request.action == keyspace_action::operate && !objects.admit_growth()) {
+    if (request.action == keyspace_action::operate && objects.is_memory_full()) {
         return codec::keyspace_reply{
             .status = reply_status::full,
             .error = fmt::format("the objects of node {} exceed their share of node_options::memory_max: "

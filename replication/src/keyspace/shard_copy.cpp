@@ -18,7 +18,6 @@ static_assert(outer_frame_overhead >= shard_inspection::overhead_bytes);
 
 shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
-    data_.census().mark_cache(space.options.is_cache);
     placed_->set_host(&host);
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
     protocols_.push_back(&placed_->calls);

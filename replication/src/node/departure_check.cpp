@@ -248,8 +248,7 @@ net::task<std::uint64_t> departure_check::measure(shard_id id) {
     for (std::size_t index = 0; copy != nullptr && index < copy->objects().indices(); ++index) {
         const stored_object* const object = copy->objects().table().find_at(index);
         const std::size_t bytes = object != nullptr ? memory_of(*object) : 0;
-        // A cache needs no room of its own. It is always full, so no node could otherwise leave.
-        sum += object != nullptr && !copy->census().is_cached(*object) ? bytes : 0;
+        sum += bytes;
         if (budget.spend(bytes + 1) || index + 1 == copy->objects().indices()) {
             co_await net::next_turn();
             copy = node_.placed.find(id);

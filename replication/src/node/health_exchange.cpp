@@ -201,7 +201,6 @@ private:
             .claims_stop = !claims_.empty(),
             .memory_used = census.memory_max() != 0 ? census.used_bytes() : status.memory.objects_used,
             .memory_max = census.memory_max(),
-            .evicts = census.has_cached_objects(),
             .disk = disk_health_of(status.durability),
             .list_number = core_.others().members().number(),
             .knows_members = core_.others().knows_members(),

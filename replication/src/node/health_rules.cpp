@@ -314,13 +314,11 @@ private:
         } else if (report.disk == disk_health::behind) {
             add_own(degraded, health_area::disks, "gets changes faster than its disk writes them");
         }
-        const std::uint64_t allowance = report.evicts ? report.memory_max / 8 : 0;
-        if (report.memory_max != 0 && report.memory_used > report.memory_max + allowance) {
+        if (report.memory_max != 0 && report.memory_used > report.memory_max) {
             add_own(down, health_area::memory,
                     fmt::format("refuses writes: its memory is full ({} of {} bytes)", report.memory_used,
                                 report.memory_max));
-        } else if (report.memory_max != 0 && !report.evicts &&
-                   report.memory_used > report.memory_max / 20 * 19) {
+        } else if (report.memory_max != 0 && report.memory_used > report.memory_max / 20 * 19) {
             // A node that refuses writes under load falls just below its limit whenever its buffers are empty.
             add_own(degraded, health_area::memory,
                     fmt::format("may refuse writes: its memory is almost full ({} of {} bytes)",

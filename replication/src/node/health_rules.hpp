@@ -95,8 +95,6 @@ struct health_report {
     bool claims_stop = false;
     std::uint64_t memory_used = 0;
     std::uint64_t memory_max = 0;
-    /// True if the node has objects to evict. It then stays close to the limit, and accepts writes up to an eighth above.
-    bool evicts = false;
     disk_health disk = disk_health::none;
     /// See member_list::number() and membership::knows_members().
     std::uint64_t list_number = 0;

@@ -120,8 +120,6 @@ void write_gc(metric_writer& out, const gc_status& status) {
         .add(status.excluded.size());
     out.counter("phoenix_gc_collected_objects_total", "Removed objects that were collected.")
         .add(status.collected_objects);
-    out.counter("phoenix_gc_evicted_objects_total", "Cached objects that this node has evicted.")
-        .add(status.evicted_objects);
     out.counter("phoenix_gc_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);

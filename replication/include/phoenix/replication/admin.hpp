@@ -192,9 +192,9 @@ public:
     /// The options with which the node was constructed, and its present memory limit.
     [[nodiscard]] const node_options& options() const noexcept;
 
-    /// Changes node_options::memory_max of this node, at any time. Below the present use, the node evicts caches and
-    /// refuses writes; it drops no other data. The shares in memory_status follow the limit, and smaller buffers keep
-    /// their sizes. Throws errc::invalid_options, and then changes nothing.
+    /// Changes node_options::memory_max of this node, at any time. Below the present use, the node refuses writes; it
+    /// drops no data. The shares in memory_status follow the limit, and smaller buffers keep their sizes. Throws
+    /// errc::invalid_options, and then changes nothing.
     void set_memory_max(std::size_t bytes);
 
     /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The

@@ -61,7 +61,6 @@ struct keyspace_options {
     /// If true, misses are preferred to errors. A shard whose holders cannot be reached then opens after
     /// 3 s with the data that it has, and a majority read may miss a confirmed write. Data
     /// that was removed meanwhile can return with those holders. See keyspace_counters::opened_without_evidence.
-    /// The node also evicts the objects, like those of node_options::cache_prefixes.
     bool is_cache = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
@@ -327,9 +326,6 @@ public:
     [[nodiscard]] const value_of<T>* find_here(std::string_view key) const {
         const object_store* const objects = find_store(shard_of(key));
         const auto* const found = objects != nullptr ? objects->find<stored_type<T>>(key) : nullptr;
-        if (found != nullptr) {
-            objects->note_read(objects->find_object(objects->types().at<stored_type<T>>(), key)->index());
-        }
         if constexpr (expirable<stored_type<T>>) {
             return found != nullptr && objects->wall_time() < found->deadline() ? &found->value() : nullptr;
         } else {

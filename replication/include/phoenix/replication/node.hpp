@@ -227,7 +227,7 @@ public:
     template <class Change>
     void batch(Change&& change) {
         // The memory limit must not stop a batch halfway.
-        const bool allowed = objects_.allow_excess(objects_.admit_growth());
+        const bool allowed = objects_.allow_excess(!objects_.is_memory_full());
         // If change() throws, the changes that it has made are kept together, too.
         const scope_exit at_end([this, allowed] {
             objects_.allow_excess(allowed);

@@ -96,11 +96,7 @@ public:
 
     /// Returns the object's state, which is valid until the object changes or the caller is suspended. If T is a
     /// crdt::expiring<Value>, this function and those below work on the inner Value.
-    [[nodiscard]] const auto& read() const {
-        const T& all = state();
-        store_->note_read(index_);
-        return visible(all, *store_);
-    }
+    [[nodiscard]] const auto& read() const { return visible(state(), *store_); }
 
     [[nodiscard]] const auto& operator*() const { return read(); }
 

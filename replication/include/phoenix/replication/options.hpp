@@ -389,12 +389,8 @@ struct node_options {
     codec::compression snapshot_compression = codec::compression::zlib;
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
     /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
-    /// throw errc::memory_full, unless the node can evict objects.
+    /// throw errc::memory_full.
     std::size_t memory_max = 0;
-    /// Objects whose keys begin with one of these texts are a cache, also in keyspaces; an empty text stands for all keys.
-    /// Near `memory_max`, this node evicts them: it removes them for all nodes (docs/guides/memory.md). Fields of agents,
-    /// and objects whose type has no remove(), are never evicted. Use the same list on all nodes.
-    std::vector<std::string> cache_prefixes = {};
     /// Maximum average rate at which this node receives the shards of all keyspaces, in bytes per second; at least 1.
     /// The node pauses between shards; a shard that has begun to move is not slowed down.
     std::size_t move_bytes_per_second_max = 64UL * 1024 * 1024;

@@ -79,8 +79,6 @@ struct gc_status {
     /// Objects that this node has removed after their deadlines. One member does this on behalf of all, and so
     /// does any that is short of memory.
     std::uint64_t expired_objects = 0;
-    /// Objects that this node has evicted. In node_status::gc, this includes those of keyspaces.
-    std::uint64_t evicted_objects = 0;
 };
 
 // --- Convergence.
@@ -534,7 +532,7 @@ struct memory_status {
     std::vector<type_memory> types;
     std::size_t objects_used = 0;
     auxiliary_memory auxiliary;
-    /// True while writes that may add data throw errc::memory_full, unless they can evict objects.
+    /// True while writes that may add data throw errc::memory_full.
     bool is_full = false;
 };
 

@@ -97,7 +97,6 @@ public:
         bool is_expirable;
         bool keeps_tombstones;
         bool is_removable;
-        bool is_internal;
         bool is_restorable;
         bool is_restore_idempotent;
     };
@@ -136,9 +135,6 @@ public:
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
 
     [[nodiscard]] bool is_removable() const noexcept { return traits_.is_removable; }
-
-    /// True if node_options::cache_prefixes applies to the objects. It never does to those of Phoenix's own types.
-    [[nodiscard]] bool is_evictable() const noexcept { return traits_.is_removable && !traits_.is_internal; }
 
     /// See restore_traits.
     [[nodiscard]] bool is_restorable() const noexcept { return traits_.is_restorable; }
@@ -346,7 +342,6 @@ private:
         using state = stored_type<T>;
         using content = typename described<T>::type;
         using part = typename detail::restored_part<state>::type;
-        constexpr bool is_internal = requires { typename state::is_internal_to_phoenix; };
         const object_type::traits traits{object_type::tag_of<state>(),
                                          sizeof(typed_object<state>),
                                          plain_codec_of<state>(),
@@ -356,7 +351,6 @@ private:
                                          expirable<state>,
                                          crdt::keeps_tombstones<state>,
                                          crdt::removable<state>,
-                                         is_internal,
                                          restorable<part>,
                                          detail::is_restore_idempotent<part>()};
         insert(std::unique_ptr<const object_type>(new type_of<state>(

@@ -176,7 +176,7 @@ cell_report cell_server::fetch(object_store& store, std::string_view key, const 
     report.stamp = store.stamp();
     report.has_disk = has_disk_;
     report.is_disk_full = store.is_disk_full();
-    report.is_memory_full = !store.admit_growth();
+    report.is_memory_full = store.is_memory_full();
     report.fence = fence();
     return report;
 }

@@ -61,7 +61,7 @@ public:
 protected:
     /// Refuses to add data while the memory is full.
     static void check_memory(object_store& store, const field_operation* change = nullptr) {
-        if (!store.admit_growth() && (change == nullptr || change->may_add_data())) [[unlikely]] {
+        if (store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
             throw refusal(errc::memory_full, "the objects of node " + std::to_string(store.self().node) +
                                                  " exceed their share of node_options::memory_max: "
                                                  "free memory with remove() or shrink(), or raise the limit");

@@ -31,10 +31,6 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
       expiry_(objects_, acks_, barriers_, census_, options_),
       absences_(objects_, acks_, given.members, barriers_, census_, options_) {
     options_.validate();
-    // For a placed shard, its keyspace decides that.
-    if (members_.is_cluster()) {
-        census_.mark_cache(false);
-    }
 }
 
 void garbage_collector::start(net::scope& children) {
@@ -55,7 +51,6 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
         if (options_.is_enabled) {
             next_tick_ = std::min(next_tick_, absences_.serve(now, out));
         }
-        next_tick_ = std::min(next_tick_, census_.evict(now));
     }
     if (std::exchange(arrivals_, members_.arrivals()) != members_.arrivals()) [[unlikely]] {
         taking_over_.restart();
@@ -181,7 +176,6 @@ gc_status garbage_collector::status(net::monotonic_time now) const {
     status.pinned_bytes = collector_.copied_bytes();
     status.unsent_deltas = delta_.rejoin().unsent().deltas();
     status.expired_objects = expiry_.expired();
-    status.evicted_objects = census_.evicted();
     collector_.describe(now, status);
     pruner_.describe(status);
     rights_.describe(status);

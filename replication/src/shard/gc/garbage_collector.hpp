@@ -1,6 +1,6 @@
 // Collects four kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
 // (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp). It
-// also takes over the rights of ended incarnations (rights_collector.hpp), and evicts cached objects (evictor.hpp).
+// also takes over the rights of ended incarnations (rights_collector.hpp).
 //
 //   node.add(gc);                                   // after the replicator and the barriers
 //   gc.start(children);

@@ -1,6 +1,5 @@
 #include "shard/gc/memory_census.hpp"
 
-#include "shard/gc/evictor.hpp"
 #include "shard/store/key_order.hpp"
 
 #include <algorithm>
@@ -24,6 +23,8 @@ constexpr net::nanoseconds census_turn_max = std::chrono::microseconds(250);
 /// A smaller object is measured in about the time that it takes to read the clock.
 constexpr std::size_t timed_bytes_min = 1024;
 constexpr std::size_t size_unit_bytes = 16;
+/// The usual size of a removed object once it is packed, with its entries in the indexes.
+constexpr std::size_t bytes_per_tombstone = 128;
 
 [[nodiscard]] std::size_t encoded_bytes_of(const stored_object& object) {
     crdt::byte_writer state(crdt::large_strings::shared);
@@ -118,7 +119,6 @@ void memory_census::set_limit(std::size_t memory_max, std::size_t objects_share)
         restart_accounts();
     }
     update_limit();
-    changes_seen_ = objects_.changes() - 1; // makes evict() look at the new limit
 }
 
 void memory_census::set_gauge(std::function<std::size_t()> gauge) {
@@ -139,9 +139,7 @@ std::size_t memory_census::used_bytes() const {
     if (has_gauge()) {
         return root_->gauge_();
     }
-    const std::size_t queue_bytes = root_->evictor_ != nullptr ? root_->evictor_->bytes() : 0;
-    return root_->tracked_bytes_ + root_->auxiliary_bytes_ + queue_bytes + memory_max() -
-           root_->objects_share_;
+    return root_->tracked_bytes_ + root_->auxiliary_bytes_ + memory_max() - root_->objects_share_;
 }
 
 void memory_census::update_limit() noexcept {
@@ -161,55 +159,13 @@ bool memory_census::is_short() const {
 }
 
 bool memory_census::needs_collection() const {
-    // A full cache is always short of memory, and each barrier makes all members sync their disks.
-    return tombstone_bytes() > memory_max() / 128 && is_short();
+    // Live data alone may keep the memory short, and each barrier makes all members sync their disks.
+    return root_->tombstones_of_node_ * bytes_per_tombstone > memory_max() / 128 && is_short();
 }
 
 net::nanoseconds memory_census::hurried_pause() const noexcept {
     // A node has many placed shards, and each has rounds of its own.
     return std::chrono::milliseconds(root_ == this ? 10 : 50);
-}
-
-// --- Eviction.
-
-void memory_census::mark_cache(bool is_whole_shard) {
-    // A node without a limit keeps the order too, since it may get one later.
-    if (!is_whole_shard && options_.cache_prefixes.empty()) {
-        return;
-    }
-    if (root_->evictor_ == nullptr) {
-        root_->evictor_ = std::make_unique<evictor>(loop_, *root_, objects_.self().node);
-        for (account* const each : root_->accounts_) {
-            each->offer_evictor();
-        }
-    }
-    cached_ = std::make_unique<eviction_queue>(*root_->evictor_, objects_, delta_.acks(),
-                                               is_whole_shard ? std::vector<std::string>(1)
-                                                              : options_.cache_prefixes);
-}
-
-bool memory_census::is_cached(const stored_object& object) const noexcept {
-    return cached_ != nullptr && cached_->is_cached(object);
-}
-
-net::monotonic_time memory_census::evict(net::monotonic_time now) {
-    if (root_->evictor_ == nullptr) {
-        return net::no_deadline;
-    }
-    const net::monotonic_time due = root_->evictor_->serve(now, changes_seen_ != objects_.changes());
-    changes_seen_ = objects_.changes();
-    return due;
-}
-
-bool memory_census::has_cached_objects() const noexcept {
-    return root_->evictor_ != nullptr && root_->evictor_->bytes() > 0;
-}
-
-std::uint64_t memory_census::evicted() const noexcept {
-    if (evictor_ != nullptr) {
-        return evictor_->evicted();
-    }
-    return cached_ != nullptr ? cached_->evicted() : 0;
 }
 
 // --- Accounts.
@@ -223,13 +179,6 @@ memory_census::account::account(memory_census& census, object_store& objects, bo
     } catch (...) {
         clear();
         throw;
-    }
-    offer_evictor();
-}
-
-void memory_census::account::offer_evictor() noexcept {
-    if (evictor* const cache = census_->evictor_.get()) {
-        objects_.set_evictor([cache] { return cache->make_room(); });
     }
 }
 
@@ -255,7 +204,6 @@ void memory_census::account::close() noexcept {
         return;
     }
     clear();
-    objects_.set_evictor(nullptr);
     std::vector<account*>& all = census_->accounts_;
     const auto found = std::ranges::find(all, this);
     const auto position = static_cast<std::size_t>(found - all.begin());

@@ -9,7 +9,7 @@
 // object, and measures it again when it changes.
 //
 // The census also tells how scarce the memory is. Once it is *short*, expiry, garbage collection and exclusions hurry.
-// Once it is *critical*, cached objects are evicted (evictor.hpp). Not thread-safe.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -32,9 +32,6 @@
 
 namespace phoenix::replication {
 
-class eviction_queue;
-class evictor;
-
 /// The earliest time for periodic work that frees memory: usually, and while memory is short.
 struct cleanup_time {
     void set(net::monotonic_time now, net::nanoseconds pause, net::nanoseconds hurried_pause) noexcept {
@@ -53,9 +50,6 @@ struct cleanup_time {
 
 class memory_census {
 public:
-    /// The usual size of a removed object once it is packed, with its entries in the indexes.
-    static constexpr std::size_t bytes_per_tombstone = 128;
-
     /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
     class account final : private change_observer, private erasure_observer {
     public:
@@ -79,8 +73,6 @@ public:
         /// Forgets all sizes, and stops observing the store.
         void clear() noexcept;
         void observe();
-        /// Connects the store to the node's evictor, if there is one.
-        void offer_evictor() noexcept;
         void close() noexcept;
         void track(const stored_object& object) noexcept;
         /// Returns memory_of() the object, plus its part of a key_order.
@@ -120,11 +112,6 @@ public:
 
     [[nodiscard]] auxiliary_memory auxiliary() const noexcept;
 
-    /// The part of auxiliary() that consists of whole batches.
-    [[nodiscard]] std::size_t kept_batch_bytes() const noexcept {
-        return auxiliary_.shard_logs + auxiliary_.unsent;
-    }
-
     /// Replaces the constructor's arguments. Only for the census of the node.
     void set_limit(std::size_t memory_max, std::size_t objects_share);
 
@@ -148,34 +135,11 @@ public:
     /// The value of used_bytes() above which memory is critical.
     [[nodiscard]] std::size_t critical_bytes() const noexcept { return memory_max() / 8 * 7; }
 
-    /// The estimated size of the removed objects, as of each shard's last serve().
-    [[nodiscard]] std::size_t tombstone_bytes() const noexcept {
-        return root_->tombstones_of_node_ * bytes_per_tombstone;
-    }
-
     /// True if memory is short, and the removed objects take enough of it to justify more barriers.
     [[nodiscard]] bool needs_collection() const;
 
     /// The pause between two rounds of this shard's work to free memory, while memory is short.
     [[nodiscard]] net::nanoseconds hurried_pause() const noexcept;
-
-    // --- Eviction.
-
-    /// Lets the node evict the objects of this shard that have one of gc_options::cache_prefixes, or all of them. Call it
-    /// once, and for a placed shard after report_to().
-    void mark_cache(bool is_whole_shard);
-
-    /// True if the node may evict this object of the shard.
-    [[nodiscard]] bool is_cached(const stored_object& object) const noexcept;
-
-    /// Evicts objects of any shard if changes from peers call for that. Returns the latest time for the next call.
-    [[nodiscard]] net::monotonic_time evict(net::monotonic_time now);
-
-    /// True if the node has objects that it may evict.
-    [[nodiscard]] bool has_cached_objects() const noexcept;
-
-    /// See gc_status::evicted_objects.
-    [[nodiscard]] std::uint64_t evicted() const noexcept;
 
     // --- Pinned data.
 
@@ -300,12 +264,6 @@ private:
     /// The number of this shard's removed objects at the last serve(). The census of the node has their sum.
     std::size_t tombstones_ = 0;
     std::size_t tombstones_of_node_ = 0;
-    /// Null unless this is the census of a node with a cache.
-    std::unique_ptr<evictor> evictor_;
-    /// Null unless this shard can have cached objects.
-    std::unique_ptr<eviction_queue> cached_;
-    /// The value of object_store::changes() after the last evict().
-    std::uint64_t changes_seen_ = 0;
     /// Begins with `own_`. The others belong to the shards of keyspaces.
     std::vector<account*> accounts_;
     /// The census of the node, which may be this one, and the account there.

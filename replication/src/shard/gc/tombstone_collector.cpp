@@ -180,7 +180,7 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
         if (procedure_.spend() && owed == 0) {
             const std::uint64_t before = objects_.changes();
             co_await yield_while_freeing();
-            // In long turns, a fixed share of time would free fewer tombstones than evictions and expiry make.
+            // In long turns, a fixed share of time would free fewer tombstones than removals and expiry make.
             owed = census_.needs_collection() ? std::min<std::uint64_t>(2 * (objects_.changes() - before),
                                                                         4 * procedure::steps_per_turn)
                                               : 0;

@@ -500,10 +500,6 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
     const bool has_event = next.here || next.elsewhere || next.crosses_deadline;
     const stored_object* const stored =
         found != nullptr && has_event ? &objects_->unpack(found->index()) : found;
-    if (stored != nullptr && has_event) {
-        // Otherwise, a callback's write to another object could evict this one while the callback reads it.
-        objects_->note_read(stored->index());
-    }
     notified_.clear();
     for_each_topic(*next.type, next.key, [this](topic& each) { notified_.push_back(&each); });
     if (stored != nullptr && next.type->is_expirable()) {

@@ -178,10 +178,6 @@ net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
     return working_set_->pack(now);
 }
 
-std::size_t object_store::briefly_unpacked() const noexcept {
-    return working_set_->guest_places();
-}
-
 void object_store::set_packing_alert(std::function<void()> alert) noexcept {
     working_set_->set_alert(std::move(alert));
 }

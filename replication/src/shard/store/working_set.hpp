@@ -51,8 +51,6 @@ public:
     /// True if a new member would be a guest.
     [[nodiscard]] bool is_full() const noexcept { return residents_.places >= capacity_min_; }
 
-    [[nodiscard]] std::size_t guest_places() const noexcept { return guests_.places; }
-
     /// True once pack() has been called. Only that frees the blocks which packed objects abandon, and the temporary stores
     /// of deltas never call it.
     [[nodiscard]] bool has_packed() const noexcept { return has_packed_; }

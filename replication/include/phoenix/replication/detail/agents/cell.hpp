@@ -112,8 +112,6 @@ class cell {
 
 public:
     using wrapped_type = State;
-    /// See object_type::is_evictable().
-    using is_internal_to_phoenix = void;
 
     static constexpr bool has_tombstones = crdt::keeps_tombstones<State>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();

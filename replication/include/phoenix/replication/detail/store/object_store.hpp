@@ -290,35 +290,12 @@ public:
     /// While this is set, is_memory_full() is false. Returns the previous setting.
     bool allow_excess(bool allows) noexcept { return std::exchange(allows_excess_, allows); }
 
-    /// Evicts cached objects, from any store of the node, if the memory is nearly full. Returns true if the node has a
-    /// cache, and room for a write. References into cached objects stay valid only if note_read() was called for them
-    /// since the last tick.
-    [[nodiscard]] bool make_room() { return make_room_ && make_room_(); }
-
-    /// Sets the function behind make_room(); null if the node has no cache.
-    void set_evictor(std::function<bool()> make_room) noexcept { make_room_ = std::move(make_room); }
-
-    /// Calls make_room(), and returns false if a change that may add data must be refused. Call it before such a change:
-    /// edit() and change() cannot tell it from a removal.
-    [[nodiscard]] bool admit_growth() { return make_room() || !is_memory_full(); }
-
-    /// Like admit_growth(), but throws errc::memory_full.
+    /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change() cannot
+    /// tell such a change from a removal.
     void check_memory() {
-        if (!admit_growth()) [[unlikely]] {
+        if (is_memory_full()) [[unlikely]] {
             refuse_growth();
         }
-    }
-
-    /// Records that the program has read an object, which protects a cached one from eviction. `index` may be no_index.
-    void note_read(std::size_t index) const {
-        if (on_read_) {
-            on_read_(index);
-        }
-    }
-
-    /// Sets the function behind note_read(); null removes it.
-    void set_read_observer(std::function<void(std::size_t)> on_read) noexcept {
-        on_read_ = std::move(on_read);
     }
 
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
@@ -385,9 +362,6 @@ public:
     /// Packs a limited number of objects that are not in use, which invalidates references to objects and states.
     /// Returns the time for the next call. Also call this after pending changes were settled.
     net::monotonic_time pack(net::monotonic_time now) noexcept;
-
-    /// About the number of objects that are unpacked only until pack() finds them without pending changes.
-    [[nodiscard]] std::size_t briefly_unpacked() const noexcept;
 
     /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
     void set_packing_alert(std::function<void()> alert) noexcept;
@@ -630,8 +604,6 @@ private:
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
     std::string absence_error_;
-    std::function<void(std::size_t)> on_read_;
-    std::function<bool()> make_room_;
     std::size_t exceeded_share_ = 0;
     bool allows_excess_ = false;
     bool is_reloading_ = false;
