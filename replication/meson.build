@@ -12,7 +12,7 @@ phoenix_node_dep = declare_dependency(link_with: phoenix_node,
 
 replication_parts = []
 # A part is listed after those that it needs, and goes before them on the linker's command line.
-foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', 'pubsub', 'threads', 'tracing']
+foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', 'pubsub', 'threads']
   part_sources = []
   foreach place : ['src' / part, 'src/services' / part, 'src/node' / part]
     foreach source : fs.exists(place) ? fs.read(place / 'sources.txt').split() : []

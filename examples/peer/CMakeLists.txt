@@ -7,7 +7,7 @@ add_library(example_peer STATIC ${sources})
 phoenix_embed_page(example_peer server/page page.html)
 phoenix_batch_by_folder(example_peer)
 target_include_directories(example_peer PUBLIC "${PROJECT_SOURCE_DIR}/examples")
-target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls phoenix::tracing
+target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls
   PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
 target_precompile_headers(example_peer PRIVATE "${PROJECT_SOURCE_DIR}/examples/pch/precompiled.hpp")
 add_executable(example_phoenix_peer phoenix_peer.cpp)

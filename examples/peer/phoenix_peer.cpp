@@ -345,8 +345,6 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     enable_restores(node, run, "keys", group, *raft_values);
     run.access().configure(options.access);
-    // This links tracing, so that the peer passes on the trace contexts of embedded nodes.
-    node.on_trace([](const replication::trace_event&) {}).end();
     replication::set_client_handler<redis_value>(node,
                                                  [&run](const auto& write) { run_client_write(run, write); });
     options.announce(net::log_level::info, "started",

@@ -57,12 +57,6 @@ void check_list_rows(std::string_view where, std::span<const list_row> rows) {
     }
 }
 
-void check_trace_id(std::string_view where, std::span<const std::byte> id) {
-    if (std::ranges::all_of(id, [](std::byte each) { return each == std::byte{0}; })) {
-        refuse(where, "an id other than zero", "zero");
-    }
-}
-
 void check_hashes(std::string_view where, std::span<const std::uint64_t> numbers) {
     if (!numbers.empty()) {
         require_at_most(where, hash_max, std::ranges::max(numbers));
@@ -348,12 +342,6 @@ void check(const publication& message, const limits& /*bounds*/) {
     if (head.number <= head.previous) {
         refuse("publication.number", "a number above that of the previous packet", head.number);
     }
-}
-
-void check(const batch_trace& message, const limits& /*bounds*/) {
-    require_at_least("batch_trace.number", 1, message.number);
-    check_trace_id("batch_trace.trace_id", message.trace_id);
-    check_trace_id("batch_trace.parent_id", message.parent_id);
 }
 
 void check(const recording_start& message, const limits& /*bounds*/) {

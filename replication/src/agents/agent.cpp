@@ -34,23 +34,6 @@ namespace {
     co_return failed != all.end() ? *failed : result<>();
 }
 
-[[nodiscard]] net::task<result<>> remove_fields(slot_list slots, consistency_level wanted,
-                                                net::nanoseconds timeout, shared_trace trace) {
-    std::vector<net::task<result<>>> removals;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        removals.push_back(slot->remove(removal_scope::agent, wanted, timeout, trace));
-    }
-    const std::vector<result<>> all = co_await net::when_all(std::move(removals));
-    if (all.empty()) {
-        co_return result<>();
-    }
-    const auto [best, worst] = std::ranges::minmax_element(all, {}, &result<>::outcome);
-    if (worst->outcome == outcome::rejected && best->outcome != outcome::rejected) {
-        co_return result<>::unknown(worst->error, "only some fields were removed: " + worst->reason);
-    }
-    co_return *worst;
-}
-
 } // namespace
 
 net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
@@ -86,8 +69,19 @@ net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited, net::n
 }
 
 net::task<result<>> remove_agent(slot_list slots, consistency_level wanted, net::nanoseconds timeout) {
-    shared_trace trace = slots.empty() ? nullptr : slots.front()->current_trace();
-    return remove_fields(std::move(slots), wanted, timeout, std::move(trace));
+    std::vector<net::task<result<>>> removals;
+    for (const std::shared_ptr<field_slot>& slot : slots) {
+        removals.push_back(slot->remove(removal_scope::agent, wanted, timeout));
+    }
+    const std::vector<result<>> all = co_await net::when_all(std::move(removals));
+    if (all.empty()) {
+        co_return result<>();
+    }
+    const auto [best, worst] = std::ranges::minmax_element(all, {}, &result<>::outcome);
+    if (worst->outcome == outcome::rejected && best->outcome != outcome::rejected) {
+        co_return result<>::unknown(worst->error, "only some fields were removed: " + worst->reason);
+    }
+    co_return *worst;
 }
 
 net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,

@@ -84,7 +84,7 @@ void extend_token(causal_token& token, std::uint64_t part, const causal_token& s
 /// Completes a request, and has it carried out.
 [[nodiscard]] net::task<result<operation_reply>>
 run_request(detail::keyspace_machine& space, detail::request_client& client, codec::keyspace_request request,
-            consistency_level wanted, net::nanoseconds timeout, request_options extras, shared_trace trace) {
+            consistency_level wanted, net::nanoseconds timeout, request_options extras) {
     if (request.is_read() && wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -119,7 +119,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
                                          "the token exceeds causal_token::text_bytes_max");
         }
     }
-    codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
+    codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred);
     result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key) {
@@ -138,23 +138,6 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
         answer.value.clear();
     }
     co_return result<operation_reply>(std::move(met), std::move(answer));
-}
-
-/// Like run_request(), but takes the trace context at the time of the call.
-[[nodiscard]] net::task<result<operation_reply>>
-submit_request(detail::keyspace_machine& space, detail::request_client& client,
-               codec::keyspace_request request, consistency_level wanted, net::nanoseconds timeout,
-               request_options extras) {
-    const trace_hub* const hub = space.shared().node.shard.tracing.get();
-    shared_trace trace;
-    if (hub != nullptr && hub->options.writes_max > 0 && !request.is_read()) {
-        if (extras.trace == nullptr) {
-            trace = hub->current;
-        } else if (extras.trace->is_sampled()) {
-            trace = std::make_shared<const trace_context>(*extras.trace);
-        }
-    }
-    return run_request(space, client, std::move(request), wanted, timeout, extras, std::move(trace));
 }
 
 [[nodiscard]] net::task<result<bool>> existence_after(net::task<result<operation_reply>> write) {
@@ -250,7 +233,7 @@ net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, oper
                                                                            : codec::keyspace_action::query;
     codec::keyspace_request request{
         .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
-    return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
+    return run_request(space_, client_, std::move(request), wanted, timeout, extras);
 }
 
 net::task<result<acknowledgements>>
@@ -266,7 +249,7 @@ net::task<result<acknowledgements>> raw_keyspace::remove_raw(const object_type& 
     codec::keyspace_request request{.action = codec::keyspace_action::remove,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
-    return acknowledgements_of(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
+    return acknowledgements_of(run_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
 net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
@@ -276,7 +259,7 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
                                     .target = shared_.common_version(type),
                                     .key = std::move(key),
                                     .argument = crdt::encode(cluster_time)};
-    return existence_after(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
+    return existence_after(run_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
 // --- Reads.
@@ -287,7 +270,7 @@ net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& typ
     codec::keyspace_request request{.action = codec::keyspace_action::read,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
-    auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    auto found = co_await run_request(space_, client_, request, wanted, timeout, extras);
     keyspace::bytes& state = found.value.value;
     if (request.target != type.id() && !state.empty()) {
         state = type.conversion()->from_previous(state);
@@ -301,7 +284,7 @@ keyspace::read_deadline(const object_type& type, std::string key, consistency_le
     codec::keyspace_request request{.action = codec::keyspace_action::deadline,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
-    const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    const auto found = co_await run_request(space_, client_, request, wanted, timeout, extras);
     result<std::optional<std::uint64_t>> time(found, std::nullopt);
     if (!found.value.value.empty()) {
         time.value = crdt::decode<std::uint64_t>(found.value.value);
@@ -323,7 +306,7 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
         for (const detail::page_merger::question& each : asked) {
             request.shard = each.shard;
             request.argument = crdt::encode(key_listing::query(each.after, each.limit));
-            calls.push_back(submit_request(space_, client_, request, wanted, timeout, extras));
+            calls.push_back(run_request(space_, client_, request, wanted, timeout, extras));
         }
         const std::vector<result<operation_reply>> replies = co_await net::when_all(std::move(calls));
         for (std::size_t index = 0; index < asked.size(); ++index) {
@@ -366,7 +349,7 @@ net::task<result<scan_page>> raw_keyspace::scan_raw(std::string prefix, std::uin
     scan_page page;
     while (request.shard < shards.end && page.keys.size() < limit) {
         request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
-        const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+        const auto found = co_await run_request(space_, client_, request, wanted, timeout, extras);
         if (!found) {
             co_return listing_failure(space_.options(), request.shard, found);
         }

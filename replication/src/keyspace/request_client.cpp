@@ -10,8 +10,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <memory>
-#include <new>
 #include <span>
 #include <string>
 #include <tuple>
@@ -32,59 +30,11 @@ constexpr std::size_t own_calls_per_turn = 256;
     return {.status = status, .error = std::move(error)};
 }
 
-void attach_trace(codec::keyspace_request& request, const trace_context& trace, const codec::limits& bounds) {
-    request.traceparent = trace.traceparent();
-    // In a very small frame, the state could take the room of the argument.
-    request.tracestate = trace.tracestate().size() <= bounds.frame_bytes_max / 8 ? trace.tracestate() : "";
-}
-
 } // namespace
-
-/// The span of one attempt to have a traced write made by another node.
-class forwarding_span {
-public:
-    forwarding_span(const service_state& shared, shared_trace trace, link_id link)
-        : loop_(*shared.node.loop), hub_(shared.node.shard.tracing), trace_(std::move(trace)),
-          span_(++hub_->last_span) {
-        report(trace_step::forwarded, shared.links.at(link).replica.node, trace_outcome::ok);
-    }
-
-    forwarding_span(const forwarding_span&) = delete;
-    forwarding_span& operator=(const forwarding_span&) = delete;
-
-    ~forwarding_span() {
-        try {
-            report(trace_step::ended, 0, outcome_);
-        } catch (
-            const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the write matters more than its trace
-        }
-    }
-
-    void set_status(reply_status status) noexcept {
-        outcome_ = status == reply_status::done     ? trace_outcome::ok
-                   : status == reply_status::failed ? trace_outcome::unknown
-                                                    : trace_outcome::refused;
-    }
-
-private:
-    void report(trace_step step, node_id peer, trace_outcome outcome) {
-        const net::wall_time time = wall_began_ + (loop_.backend().now() - began_);
-        hub_->events.push_back({trace_, {*trace_, span_, step, time, {}, 0, peer, outcome}});
-    }
-
-    net::loop& loop_;
-    const std::shared_ptr<trace_hub> hub_;
-    const shared_trace trace_;
-    const std::uint64_t span_;
-    const net::monotonic_time began_ = loop_.backend().now();
-    const net::wall_time wall_began_ = loop_.wall_now();
-    trace_outcome outcome_ = trace_outcome::unknown;
-};
 
 net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
                                                       codec::keyspace_request& request,
-                                                      net::nanoseconds timeout, node_id preferred,
-                                                      shared_trace trace) {
+                                                      net::nanoseconds timeout, node_id preferred) {
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
     if (!own_calls_) {
@@ -102,11 +52,6 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
             space.counters().forwarded += *link != own_link ? 1 : 0;
             request.transfer = next_number();
-            std::unique_ptr<forwarding_span> span;
-            if (trace != nullptr) {
-                attach_trace(request, *trace, shared_.calls->limits_for(*link));
-                span = *link != own_link ? std::make_unique<forwarding_span>(shared_, trace, *link) : nullptr;
-            }
             codec::keyspace_reply reply;
             if (*link == own_link) {
                 reply = co_await space.call(request, until);
@@ -122,10 +67,6 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
             }
             if (reply.remaining > 0) {
                 reply = co_await download(*link, request, std::move(reply), deadline);
-            }
-            if (span != nullptr) {
-                span->set_status(reply.status);
-                shared_.request_tick();
             }
             // An attempt at the preferred one takes no turn.
             const bool has_untried = attempts + (preferred == 0 ? 1 : 0) < space.options().factor;

@@ -23,8 +23,7 @@ public:
     /// not. Sets the keyspace of `request`, which must outlive the task.
     [[nodiscard]] net::task<codec::keyspace_reply> call(keyspace_machine& space,
                                                         codec::keyspace_request& request,
-                                                        net::nanoseconds timeout, node_id preferred,
-                                                        shared_trace trace);
+                                                        net::nanoseconds timeout, node_id preferred);
 
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
     [[nodiscard]] std::optional<link_id> choose(const keyspace_machine& space, std::uint32_t shard,

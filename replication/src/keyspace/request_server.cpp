@@ -35,22 +35,6 @@ constexpr std::size_t listing_steps_min = 64;
     return carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
 }
 
-[[nodiscard]] operation_effect carry_out_write(service_state& shared, shard_copy& copy,
-                                               const codec::keyspace_request& request) {
-    replication::detail::shard& data = copy.data();
-    operation_effect effect;
-    const auto write = [&] {
-        effect = carry_out_timed(shared, copy, request);
-    };
-    if (const auto trace = trace_context::parse(request.traceparent, request.tracestate);
-        trace && trace->is_sampled()) {
-        data.tracing().record(*trace, write);
-    } else {
-        write();
-    }
-    return effect;
-}
-
 } // namespace
 
 void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request) {
@@ -227,7 +211,7 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
             open.search = key_listing(requested_type(shared_, request.target), request.key, std::move(after),
                                       std::clamp<std::uint64_t>(limit, 1, page_keys_max), page_bytes_max);
         } else if (!request.is_read()) {
-            operation_effect effect = carry_out_write(shared_, *shard_.copy(), request);
+            operation_effect effect = carry_out_timed(shared_, *shard_.copy(), request);
             open.has_own_delta = effect.has_own_delta;
             open.value = std::move(effect.value);
             open.awaits_disk = data.has_disk() &&

@@ -42,7 +42,6 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     made.window_bytes = options.tuning.delta.window_bytes;
     made.frames = options.tuning.delta.frames;
     made.software = options.software;
-    made.accepts_traces = make_tracing != nullptr && options.tracing.writes_max > 0;
     made.security = options.security;
     return made;
 }
@@ -110,7 +109,6 @@ void node_options::validate() const {
     durability_options_of(*this).validate();
     gc_options_of(*this).validate();
     life_cycle_options_of(*this).validate();
-    tracing.validate();
     presence.validate();
     pubsub.validate();
     recording.validate();

@@ -54,8 +54,7 @@ namespace {
     return options;
 }
 
-[[nodiscard]] shard_options shard_options_of(const node_options& options,
-                                             std::shared_ptr<trace_hub> tracing) {
+[[nodiscard]] shard_options shard_options_of(const node_options& options) {
     return {options.cluster,
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
@@ -66,9 +65,7 @@ namespace {
             delta_options_of(options),
             repair_options_of(options),
             gc_options_of(options),
-            life_cycle_options_of(options),
-            std::move(tracing),
-            make_tracing};
+            life_cycle_options_of(options)};
 }
 
 [[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {
@@ -100,11 +97,10 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                                              options.directory, durability_options_of(options))),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, shard_work_, *this, log_.get()},
-             first_identity(owner, options),
-             shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
+             first_identity(owner, options), shard_options_of(options)),
       placed_(
           {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.keyspaces.log_bytes_max},
-          shard_options_of(options, shard_.tracing().hub())),
+          shard_options_of(options)),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
       detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
@@ -147,7 +143,6 @@ node_impl::~node_impl() {
         !is_running_,
         "a node was destroyed before its run() ended: await run(), for example in net::when_any(), "
         "or stop the loop and wait until loop::run() returns");
-    shard_.tracing().stop();
 }
 
 void node_impl::add_optional_parts(const node_options& options) {
@@ -1080,7 +1075,7 @@ digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
 shard_settings node_impl::shard_settings_of(const node_options& options) {
     return {.loop = &loop_,
             .types = types_,
-            .shard = shard_options_of(options, shard_.tracing().hub()),
+            .shard = shard_options_of(options),
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),

@@ -29,13 +29,6 @@ void presence_options::validate() const {
     expect(others_bytes_max > 0, "others_bytes_max", "at least 1");
 }
 
-void trace_options::validate() const {
-    constexpr options_check expect("node_options", "tracing.");
-    expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
-    expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
-           "1 ms to 24 h");
-}
-
 namespace detail {
 
 namespace {

@@ -13,7 +13,6 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "services/presence/presence_protocol.hpp"
-#include "shard/write_tracing.hpp"
 
 #include <memory>
 
@@ -65,8 +64,5 @@ template <class Part, class Base>
 
 /// A call of this function links the server for clients.
 [[nodiscard]] client_server& clients_of(const node_impl& core);
-
-/// Called for each shard.
-[[nodiscard, gnu::weak]] std::unique_ptr<write_tracing> make_tracing(const write_tracing::shard_parts& given);
 
 } // namespace phoenix::replication::detail

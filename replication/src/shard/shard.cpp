@@ -37,8 +37,6 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
                return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot());
            }},
           options.gc),
-      tracing_(write_tracing::create(options.make_tracing,
-                                     {loop_, objects_, delta_, options.tracing, options.name.empty()})),
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
@@ -92,13 +90,9 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 std::vector<protocol*> shard::protocols() {
     // - The watermarks precede the replicator, whose acks make a peer conclude that it has heard of all watermarks. In
     //   the other order, a stale peer could take itself for current, and publish removed data.
-    // - The tracer precedes the replicator, so that a relay has a trace context before it forwards the batch.
     // - The barriers follow the replicator, because a row waits for the batches of the last ack before it.
     // - Collection comes last, so that it sees the barriers that have passed in this tick.
-    std::vector<protocol*> all{
-        &delta_.rejoin().marks(), tracing_->tracer(), &delta_, &repair_, &durable_, &barriers_, &gc_};
-    std::erase(all, nullptr);
-    return all;
+    return {&delta_.rejoin().marks(), &delta_, &repair_, &durable_, &barriers_, &gc_};
 }
 
 void shard::start(net::scope& children) {
@@ -151,7 +145,6 @@ void shard::before_tick() {
 
 void shard::notify(bool has_sent) {
     is_collecting_ = !disk_ && delta_.is_collecting(loop_.now());
-    tracing_->notify();
     subscribers_.notify(has_sent);
 }
 
@@ -375,7 +368,6 @@ net::task<> shard::until_handed_over() {
 void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
-    tracing_->stop();
     gc_.close();
     if (disk_) {
         disk_->close();

@@ -26,7 +26,6 @@
 #include "shard/progress/life_cycle.hpp"
 #include "shard/progress/shard_clock.hpp"
 #include "shard/repair/anti_entropy.hpp"
-#include "shard/write_tracing.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <functional>
@@ -50,10 +49,6 @@ struct shard_options {
     repair_options repair;
     gc_options gc;
     life_cycle_options life;
-    /// Shared by all shards of the node.
-    std::shared_ptr<trace_hub> tracing;
-    /// Null in a program without tracing.
-    write_tracing::factory make_tracing;
     /// The name of a placed shard in the log; empty for the ordinary objects.
     std::string name = {};
     shard_id id = {};
@@ -267,8 +262,6 @@ public:
 
     [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
 
-    [[nodiscard]] write_tracing& tracing() noexcept { return *tracing_; }
-
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
 
     [[nodiscard]] const write_tracker& writes() const noexcept { return writes_; }
@@ -332,7 +325,6 @@ private:
     change_signal ticked_;
     barriers barriers_{self(), delta_.acks(), delta_.options().frames, delta_.options().acks, ticked_};
     garbage_collector gc_;
-    const std::unique_ptr<write_tracing> tracing_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     update_log updates_;

@@ -271,8 +271,7 @@ codec::welcome handshake::welcome() const {
     mine.frames = options_.frames;
     mine.window_bytes = options_.window_bytes;
     mine.types = options_.types;
-    mine.features = options_.accepts_traces ? codec::feature::tracing : 0;
-    mine.features |= options_.added_features;
+    mine.features = options_.added_features;
     for (const auto* const all : {&options_.types, &options_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

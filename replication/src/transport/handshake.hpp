@@ -64,8 +64,6 @@ struct handshake_options {
     std::uint32_t compression_window_bytes = 64 * 1024;
     /// Name and version of this program. Peers show this text in their status.
     std::string software = "phoenix";
-    /// True if peers may send trace contexts (codec::feature::tracing).
-    bool accepts_traces = false;
     /// The bits of codec::feature that optional protocols of this node have added.
     std::uint64_t added_features = 0;
     security_options security;

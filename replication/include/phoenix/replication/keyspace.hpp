@@ -24,7 +24,6 @@
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
 #include <concepts>
@@ -86,8 +85,6 @@ struct request_options {
     /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below
     /// keyspace_options::shards.
     std::optional<std::uint32_t> shard = {};
-    /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
-    const trace_context* trace = nullptr;
 };
 
 namespace detail {

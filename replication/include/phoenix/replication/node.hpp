@@ -236,28 +236,6 @@ public:
         std::forward<Change>(change)();
     }
 
-    /// Calls change(), and traces its changes as one write: `node.traced(context, [&] { hits.update(...); })`. The
-    /// trace hooks of all nodes are told the steps of this write (docs/guides/tracing.md). Nothing is traced if the
-    /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
-    ///
-    /// A write to a keyspace or a field is traced if change() creates its task. If change() returns a task, so does
-    /// this.
-    template <class Change>
-    auto traced(const trace_context& context, Change&& change) {
-        using returned = decltype(std::forward<Change>(change)());
-        if constexpr (net::detail::is_task<returned>) {
-            std::optional<returned> write;
-            trace(context, [&] { write.emplace(std::forward<Change>(change)()); });
-            return std::move(write).value();
-        } else {
-            trace(context, [&change] { std::forward<Change>(change)(); });
-        }
-    }
-
-    /// Calls `hook` for each step of a traced write on this node (telemetry.hpp). Calls come from traced(),
-    /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
-    [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
-
     /// Calls callback(value, change_event) for the objects of type T whose keys begin with `prefix`: first with
     /// change_kind::added for each present object, and then like object::on_change(). Calls `on_loaded`, if given, once
     /// the present objects have all been reported. The subscription keeps a copy of the objects. Throws like open().
@@ -346,7 +324,6 @@ private:
 
     [[nodiscard]] std::shared_ptr<presence_registry> rooms();
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
-    void trace(const trace_context& context, const std::function<void()>& change);
 
     /// Declared first, because `impl_` refers to the services until it is destroyed.
     std::unique_ptr<detail::service_host> services_;

@@ -319,18 +319,6 @@ struct cache_options {
 
 // --- Diagnosis.
 
-/// The tracing of writes (docs/guides/tracing.md).
-struct trace_options {
-    /// Maximum number of writes, local and remote, that a node traces at a time; at most 1,000,000. The value 0 turns
-    /// tracing off: the node reports no events, and peers send it no contexts.
-    std::size_t writes_max = 1024;
-    /// Maximum duration of a span; 1 ms to 24 h. A context is kept this long for members that lack its batch.
-    net::nanoseconds timeout = std::chrono::seconds(60);
-
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
-};
-
 /// The recording of the frames of a node's links to a file (docs/operating/admin.md).
 struct recording_options {
     /// The file, in an existing directory; empty for no recording. The node also uses this path with the endings ".1",
@@ -442,7 +430,6 @@ struct node_options {
     pubsub_options pubsub = {};
     /// Validated only by a node with agents.
     agents::cache_options cache = {};
-    trace_options tracing = {};
     recording_options recording = {};
 
     /// Unstable: internal sizes and intervals, for tests and experiments. Any release may change these fields.

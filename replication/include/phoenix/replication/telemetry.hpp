@@ -1,4 +1,4 @@
-// Metrics, structured logs and traces.
+// Metrics and structured logs.
 //
 //   telemetry::registry& metrics = node.admin().metrics();
 //   net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
@@ -8,15 +8,12 @@
 //   });
 //   std::cout << telemetry::to_string(metrics.collect());
 //
-// docs/reference/metrics.md lists the metrics of a node. docs/guides/tracing.md describes its logs and traces.
+// docs/reference/metrics.md lists the metrics of a node. docs/guides/logging.md describes its logs.
 #pragma once
 
-#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/log.hpp>
 #include <phoenix/net/metrics.hpp>
-#include <phoenix/net/time.hpp>
 
-#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -24,7 +21,6 @@
 #include <initializer_list>
 #include <map>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -234,7 +230,7 @@ private:
 
 namespace phoenix::replication {
 
-// --- Structured logs. docs/guides/tracing.md describes the format, and lists the events.
+// --- Structured logs. docs/guides/logging.md describes the format, and lists the events.
 
 /// Returns the record as a JSON object and a line feed. The result is valid JSON in UTF-8 for any input, and has at
 /// most net::log_line_bytes_max bytes. `common` is added to the record's fields; of several fields with one name, only
@@ -261,119 +257,6 @@ public:
 private:
     std::vector<net::log_field> common_;
     std::uint64_t dropped_ = 0;
-};
-
-// --- Traces.
-
-/// An immutable W3C trace context that is always valid: the values of the headers `traceparent` and `tracestate`.
-///
-///   const std::optional<trace_context> context = trace_context::parse(
-///       "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "congo=t61rcWkgMzE");
-///   if (context)
-///       node.traced(*context, [&] { hits.update(...); });       // see docs/guides/tracing.md
-///
-/// Follows Trace Context Level 2 (https://www.w3.org/TR/trace-context-2/). Level 2 accepts all headers of Level 1, and
-/// adds the flag `random` and a few more forms of keys.
-class trace_context {
-public:
-    using trace_id_bytes = std::array<std::byte, 16>;
-    using parent_id_bytes = std::array<std::byte, 8>;
-
-    /// The caller may be recording this trace.
-    static constexpr std::uint8_t sampled = 1;
-    /// The last seven bytes of the trace id are random.
-    static constexpr std::uint8_t random = 2;
-
-    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. Otherwise, whitespace, empty members and
-    /// repeated keys are removed. If the rest exceeds 512 bytes, whole members are removed, starting with those over
-    /// 128 bytes. Throws errc::invalid_options if an id is all zeros.
-    trace_context(const trace_id_bytes& trace_id, const parent_id_bytes& parent_id,
-                  std::uint8_t flags = sampled, std::string_view tracestate = {});
-
-    /// Returns nothing if `traceparent` is invalid; the caller should then start a new trace. Later versions are read
-    /// as version 00. If a request has several `tracestate` headers, join them with commas first.
-    [[nodiscard]] static std::optional<trace_context> parse(std::string_view traceparent,
-                                                            std::string_view tracestate = {});
-
-    [[nodiscard]] const trace_id_bytes& trace_id() const noexcept { return trace_id_; }
-
-    /// The id of the caller's span.
-    [[nodiscard]] const parent_id_bytes& parent_id() const noexcept { return parent_id_; }
-
-    [[nodiscard]] std::uint8_t flags() const noexcept { return flags_; }
-
-    [[nodiscard]] bool is_sampled() const noexcept { return (flags_ & sampled) != 0; }
-
-    /// Returns the header's value in version 00.
-    [[nodiscard]] std::string traceparent() const;
-
-    /// The header's value. If it is empty, send no header.
-    [[nodiscard]] const std::string& tracestate() const noexcept { return state_; }
-
-    friend bool operator==(const trace_context&, const trace_context&) = default;
-
-private:
-    trace_id_bytes trace_id_;
-    parent_id_bytes parent_id_;
-    std::uint8_t flags_;
-    std::string state_;
-};
-
-/// The context of a write that is made later; null if the write is not traced.
-using shared_trace = std::shared_ptr<const trace_context>;
-
-enum class trace_step : std::uint8_t {
-    changed,      ///< the write was made on this node
-    batched,      ///< the write was put into `batch`, or into this batch and the ones just before it
-    joined,       ///< this node has joined the write, which came from `peer`
-    sent,         ///< the batch was queued on the link to `peer`
-    acknowledged, ///< `peer` has the batch; if another node delivered the batch, there is no `sent`
-    abandoned,    ///< the span no longer waits for `peer`, for the reason in `outcome`
-    ended,        ///< the last event of the span
-    forwarded,    ///< this node has asked `peer`, a replica of a keyspace or a field, to make the write
-};
-
-/// The outcome of a trace, not of its write: replication continues in any case.
-enum class trace_outcome : std::uint8_t {
-    ok,        ///< all peers that were linked have acknowledged the write, or a forwarded write was made
-    no_peer,   ///< no peer was linked when the batch was made
-    link_lost, ///< a link went down before the acknowledgement arrived
-    transfer,  ///< a peer gets a state transfer instead of the batch
-    limit,     ///< trace_options::writes_max writes are being traced already
-    timeout,   ///< trace_options::timeout has passed
-    stopped,   ///< the node has stopped
-    refused,   ///< the replica has not made a forwarded write
-    unknown,   ///< the replica may have made a forwarded write, but has not confirmed it
-};
-
-/// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_string(trace_step step) noexcept;
-[[nodiscard]] std::string_view to_string(trace_outcome outcome) noexcept;
-
-/// A step of a traced write, as the trace hook of a node sees it.
-///
-///   const subscription tracing = node.on_trace([](const trace_event& event) {
-///       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
-///   });
-///
-/// The events of one write on one node form a span. A span begins with `changed`, `joined` or `forwarded`, and has
-/// exactly one `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer whose ack it waited for.
-/// See docs/guides/tracing.md.
-struct trace_event {
-    /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.
-    const trace_context& context;
-    /// Identifies the span; unique within one instance of `node`. Several writes may have the same context.
-    std::uint64_t span = 0;
-    trace_step step = trace_step::changed;
-    /// This machine's wall time. Within a span it advances with the steady clock, so it never runs backwards.
-    net::wall_time time{};
-    /// The process that made the write, and the number of its batch; both are zero before `batched`.
-    crdt::replica_id origin{};
-    std::uint64_t batch = 0;
-    /// The id of the other node for `joined`, `forwarded`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
-    node_id peer = 0;
-    /// Set for `abandoned` and `ended`. A span that has abandoned several peers ends with the first reason.
-    trace_outcome outcome = trace_outcome::ok;
 };
 
 } // namespace phoenix::replication

@@ -41,7 +41,7 @@ net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net
 
 net::task<result<bool>> cache_backend::expire_after(std::optional<std::chrono::microseconds> time,
                                                     consistency_level /*wanted*/,
-                                                    net::monotonic_time deadline, shared_trace /*trace*/) {
+                                                    net::monotonic_time deadline) {
     const net::nanoseconds ttl =
         time ? std::max(*time, std::chrono::microseconds(1)) : std::chrono::microseconds(0);
     for (;;) {

@@ -83,11 +83,6 @@ change_feed* cell_home::changes() const {
     return copy != nullptr ? &copy->subscribers().changes() : nullptr;
 }
 
-void cell_home::trace(const trace_context& context, const std::function<void()>& change) const {
-    (space_ != nullptr ? raw().serving_copy(shard_)->tracing() : context_->host.tracing())
-        .record(context, change);
-}
-
 bool cell_home::is_in_transit() const {
     return store() == nullptr && space_->status(shard_).role != shard_role::none;
 }

@@ -46,9 +46,6 @@ public:
 
     [[nodiscard]] change_feed* changes() const;
 
-    /// Calls change(), and traces its changes of store(), which must not be null.
-    void trace(const trace_context& context, const std::function<void()>& change) const;
-
     /// True if this node has a copy that it does not serve, because it is loading or handing it over.
     [[nodiscard]] bool is_in_transit() const;
 

@@ -11,16 +11,16 @@ std::vector<node_id> field_base::replicas() const {
 }
 
 net::task<result<>> field_base::remove(const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().remove(detail::removal_scope::field, wanted, timeout, any_slot().current_trace());
+    return any_slot().remove(detail::removal_scope::field, wanted, timeout);
 }
 
 net::task<result<bool>> field_base::expire_after(std::chrono::microseconds time,
                                                  const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().expire_after(time, wanted, timeout, any_slot().current_trace());
+    return any_slot().expire_after(time, wanted, timeout);
 }
 
 net::task<result<bool>> field_base::persist(const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().expire_after(std::nullopt, wanted, timeout, any_slot().current_trace());
+    return any_slot().expire_after(std::nullopt, wanted, timeout);
 }
 
 void field_base::throw_unbound() {

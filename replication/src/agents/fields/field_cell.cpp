@@ -255,24 +255,14 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
     const cell_change step{
         in, before, now, deadline_after_update(now), {slot_.node(), context_.next_write_time()}};
     in.table().locate(*field_.stored, key(), index_);
-    const auto write = [&] {
-        try {
-            change.apply_to_cell(step);
-        } catch (const std::system_error& e) {
-            // The store undoes a change that the previous version of a type cannot express.
-            if (e.code() != errc::unsupported_type) {
-                throw;
-            }
-            throw refusal(e.code(), e.what());
+    try {
+        change.apply_to_cell(step);
+    } catch (const std::system_error& e) {
+        // The store undoes a change that the previous version of a type cannot express.
+        if (e.code() != errc::unsupported_type) {
+            throw;
         }
-    };
-    if (change.trace == nullptr) [[likely]] {
-        write();
-    } else if (draft_ != nullptr) {
-        remote_->trace_commit(change.trace);
-        write();
-    } else {
-        home_.trace(*change.trace, write);
+        throw refusal(e.code(), e.what());
     }
     if (before != nullptr) {
         note(&in, *before);

@@ -23,10 +23,6 @@
 #include <memory>
 #include <string>
 
-namespace phoenix::replication::detail {
-class write_tracing;
-}
-
 namespace phoenix::replication {
 class keyspace;
 }
@@ -45,7 +41,6 @@ public:
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
     [[nodiscard]] virtual net::task<> caught_up() = 0;
     [[nodiscard]] virtual causal_token token() = 0;
-    [[nodiscard]] virtual replication::detail::write_tracing& tracing() const noexcept = 0;
     [[nodiscard]] virtual net::task<result<>> reach(const causal_token& awaited,
                                                     net::nanoseconds timeout) = 0;
     [[nodiscard]] virtual net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,

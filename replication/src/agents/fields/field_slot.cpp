@@ -6,7 +6,6 @@
 #include "agents/fields/raft_backend.hpp"
 #include "agents/fields/store_backend.hpp"
 #include "agents/fields/watch_list.hpp"
-#include "shard/write_tracing.hpp"
 
 #include <fmt/format.h>
 
@@ -68,10 +67,6 @@ crdt::timestamp field_slot::stamp() {
         return static_cast<raft_backend&>(*backend_).stamp();
     }
     return cell_ != nullptr ? cell_->stamp() : context_.store.stamp();
-}
-
-const shared_trace& field_slot::current_trace() const noexcept {
-    return context_.host.tracing().hub()->current;
 }
 
 bool field_slot::is_pending() const noexcept {
@@ -142,16 +137,14 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
 }
 
 net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wanted,
-                                       net::nanoseconds timeout, shared_trace trace) {
-    std::unique_ptr<field_operation> removal = std::make_unique<field_removal>(*this, scope);
-    removal->trace = std::move(trace);
+                                       net::nanoseconds timeout) {
     const bool ignores_level = scope == removal_scope::agent && !is_shared();
-    return update(std::move(removal), ignores_level ? consistency_level::local : wanted, timeout);
+    return update(std::make_unique<field_removal>(*this, scope),
+                  ignores_level ? consistency_level::local : wanted, timeout);
 }
 
 net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::microseconds> time,
-                                                 consistency_level wanted, net::nanoseconds timeout,
-                                                 shared_trace trace) {
+                                                 consistency_level wanted, net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     if (time) {
         time = std::clamp<std::chrono::microseconds>(*time, {}, std::chrono::years(100));
@@ -165,7 +158,7 @@ net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::micr
         if (!time && field_.declared.ttl()) {
             throw refusal(errc::invalid_request, "the field's policy has a TTL: use expire_after() instead");
         }
-        const result<bool> found = co_await backend_->expire_after(time, wanted, deadline, trace);
+        const result<bool> found = co_await backend_->expire_after(time, wanted, deadline);
         if (is_watched_) {
             context_.watches.schedule(key_);
         }

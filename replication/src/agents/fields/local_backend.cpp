@@ -49,8 +49,7 @@ void local_backend::start_anew() noexcept {
 
 net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
                                                     consistency_level /*wanted*/,
-                                                    net::monotonic_time /*deadline*/,
-                                                    shared_trace /*trace*/) {
+                                                    net::monotonic_time /*deadline*/) {
     if (!has_value()) {
         co_return result<bool>::ok(false);
     }

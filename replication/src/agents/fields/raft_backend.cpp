@@ -350,8 +350,7 @@ net::task<> raft_backend::add_times(write_times added, net::monotonic_time deadl
 }
 
 net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                   consistency_level wanted, net::monotonic_time deadline,
-                                                   shared_trace /*trace*/) {
+                                                   consistency_level wanted, net::monotonic_time deadline) {
     co_await until_enough_voters(deadline);
     const expire_command expiry{
         slot_.key(), time ? std::max<std::uint64_t>(static_cast<std::uint64_t>(time->count()), 1) : 0};

@@ -190,7 +190,6 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
     prepare_draft(loan.value);
     change_list changes;
     cell_.with_draft(*draft_, [&] { changes = run_steps(); });
-    const shared_trace trace = std::exchange(trace_, nullptr);
     const cell_commit commit = take_delta(loan.value);
     if (commit.delta.empty()) {
         for (const auto& each : changes) {
@@ -198,8 +197,7 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
         }
     }
     const encoded_state argument = crdt::encode(commit);
-    const request_options extras{
-        .token = &written, .preferred = seen.replica, .trace = commit.delta.empty() ? nullptr : trace.get()};
+    const request_options extras{.token = &written, .preferred = seen.replica};
     const net::monotonic_time end = std::max(deadline, net::later(context_.loop.now(), turn));
     // The draft has refused to grow if the replica's memory is full.
     const auto reply =
@@ -249,8 +247,7 @@ void remote_cell::prepare_draft(const cell_report& loan) {
 
 remote_cell::change_list remote_cell::run_steps() {
     change_list changes;
-    for (auto next = waiting_.begin();
-         next != waiting_.end() && changes.size() < changes_per_loan && trace_ == nullptr; ++next) {
+    for (auto next = waiting_.begin(); next != waiting_.end() && changes.size() < changes_per_loan; ++next) {
         waiting_change& change = **next;
         if (!change.step || change.deadline <= context_.loop.now()) {
             continue;

@@ -50,9 +50,6 @@ public:
     [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
                                                           net::monotonic_time deadline);
 
-    /// Makes the running step the last one of its loan, and traces the commit of that loan.
-    void trace_commit(shared_trace trace) noexcept { trace_ = std::move(trace); }
-
 private:
     struct waiting_change {
         /// Empty once the change has ended, or its caller has left.
@@ -102,7 +99,6 @@ private:
     std::unique_ptr<object_store> draft_;
     cell_version draft_version_;
     change_list waiting_;
-    shared_trace trace_;
     bool is_running_ = false;
     /// The duration of the last attempt.
     net::nanoseconds attempt_time_{0};

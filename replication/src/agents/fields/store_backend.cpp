@@ -98,8 +98,7 @@ net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_d
 }
 
 net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                    consistency_level wanted, net::monotonic_time deadline,
-                                                    shared_trace trace) {
+                                                    consistency_level wanted, net::monotonic_time deadline) {
     if (!field_.stored->is_expirable()) {
         throw refusal(
             errc::unsupported_type,
@@ -110,7 +109,6 @@ net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::m
         co_return result<bool>::ok(false);
     }
     field_amendment change(slot_, {.deadline = cell_.chosen_deadline(time)});
-    change.trace = std::move(trace);
     result<> status;
     if (pending_update pending = update(change, wanted, deadline)) {
         status = co_await std::move(*pending);

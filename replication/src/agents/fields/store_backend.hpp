@@ -16,8 +16,7 @@ public:
     pending_update update(field_operation& change, consistency_level wanted,
                           net::monotonic_time deadline) override;
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                         consistency_level wanted, net::monotonic_time deadline,
-                                         shared_trace trace) override;
+                                         consistency_level wanted, net::monotonic_time deadline) override;
     std::optional<field_source> held() override;
     net::task<> until_held(net::monotonic_time deadline) override;
     bool has_value() override;

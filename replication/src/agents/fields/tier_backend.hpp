@@ -26,8 +26,7 @@ public:
     /// See field_slot::expire_after().
     [[nodiscard]] virtual net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                                                consistency_level wanted,
-                                                               net::monotonic_time deadline,
-                                                               shared_trace trace) = 0;
+                                                               net::monotonic_time deadline) = 0;
 
     /// Returns the value that this node holds, without asking other nodes; nothing if until_held() must be awaited.
     [[nodiscard]] virtual std::optional<field_source> held() = 0;

@@ -44,11 +44,11 @@ void check_policies(net::loop& loop, const agents::schema& declared, const node_
 /// Connects a field_service to its node.
 class hosted_agents final : public agents::detail::field_service, public detail::rights_exchange::locator {
 public:
-    hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
-                  raft::raft_service& groups, const agents::schema& declared)
+    hosted_agents(net::loop& owner, node& host, change_feed& changes, raft::raft_service& groups,
+                  const agents::schema& declared)
         : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
                         host.admin().options().cache, !host.admin().options().directory.empty()),
-          node_(host), tracing_(traces) {
+          node_(host) {
         place_fields(host.admin().options().field_shards, std::bind_front(&node::open_keyspace, &host));
     }
 
@@ -65,8 +65,6 @@ private:
     bool is_loading() const noexcept override { return node_.is_loading(); }
 
     net::task<> caught_up() override { return node_.caught_up(); }
-
-    detail::write_tracing& tracing() const noexcept override { return tracing_; }
 
     causal_token token() override { return node_.token(); }
 
@@ -113,7 +111,6 @@ private:
     }
 
     node& node_;
-    detail::write_tracing& tracing_;
 };
 
 } // namespace
@@ -123,8 +120,7 @@ private:
 node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
     : node(owner, schema.types().with_opened_types(), options) {
     check_policies(owner, schema, options);
-    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
-                                                       services_->groups(), schema);
+    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, services_->groups(), schema);
     admin_.add_service(added);
     added->take_part_in(services_->backups);
     impl_->rights().set_locator(*added);

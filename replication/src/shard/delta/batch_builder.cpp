@@ -104,9 +104,6 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
     if (run.must_be_atomic) {
         context_.kept_together.advance(context_.objects.self(), last);
     }
-    if (context_.listener != nullptr) [[unlikely]] {
-        context_.listener->batch_closed(context_.objects.self(), last);
-    }
     return last;
 }
 

@@ -127,9 +127,6 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
             return true;
         }
         PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
-        if (context_.listener != nullptr) [[unlikely]] {
-            context_.listener->sending_batch(to_.id, origin, batch->first, batch->last, context_.out);
-        }
         send(now, origin, *batch);
         if (large_) [[unlikely]] {
             return false;

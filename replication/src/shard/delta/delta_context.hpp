@@ -10,7 +10,6 @@
 #include "shard/delta/corruption_check.hpp"
 #include "shard/delta/joined_batches.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "telemetry/batch_progress.hpp"
 
 #include <map>
 #include <set>
@@ -28,8 +27,6 @@ struct delta_context {
     protocol_output& out;
     delta_counters& counters;
     corruption_check corruption = {};
-    /// Null unless writes are being traced.
-    batch_listener* listener = nullptr;
     /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
     /// memory that is kept for reuse is in proportion to the log.
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};

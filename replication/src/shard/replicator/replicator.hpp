@@ -183,9 +183,6 @@ public:
         return std::exchange(joined_.observer, added);
     }
 
-    /// Replaces the listener for the tracing of writes. Null removes it.
-    void set_listener(batch_listener* listener) noexcept { context_.listener = listener; }
-
     // --- Status.
 
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }

@@ -73,11 +73,6 @@ public:
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
-    /// Returns the number up to which the active transfer covers the batches of `origin`; 0 if none is active.
-    [[nodiscard]] std::uint64_t covered(const crdt::replica_id& origin) const noexcept {
-        return source_ ? brings_.at(origin) : 0;
-    }
-
     /// Returns nothing unless a transfer is active.
     [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now) const noexcept;
 

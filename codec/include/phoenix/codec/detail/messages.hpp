@@ -17,7 +17,6 @@
 #include <phoenix/codec/detail/generated/raft.hpp>
 #include <phoenix/codec/detail/generated/rpc.hpp>
 #include <phoenix/codec/detail/generated/state.hpp>
-#include <phoenix/codec/detail/generated/trace.hpp>
 #include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/codec/detail/object_part.hpp>

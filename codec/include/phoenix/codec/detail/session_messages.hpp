@@ -36,8 +36,6 @@ inline constexpr std::uint64_t client_node = admin_node - 1;
 /// Bits of welcome::features: the parts of the protocol that depend on the sender's configuration.
 namespace feature {
 
-/// The sender traces writes, and wants frames of kind `batch_trace`.
-inline constexpr std::uint64_t tracing = 128;
 /// The messages in list_messages.hpp. Only nodes that use a Raft-managed member list announce this bit.
 inline constexpr std::uint64_t raft_member_list = 1024;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.

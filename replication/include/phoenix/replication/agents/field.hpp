@@ -517,7 +517,6 @@ private:
         slot_type& target = slot();
         std::unique_ptr<detail::field_operation> change(
             new Operation(target, std::forward<Argument>(argument)));
-        change->trace = target.current_trace();
         return target.update(std::move(change), wanted, timeout);
     }
 

@@ -14,7 +14,6 @@
 #include <phoenix/replication/detail/agents/cell_type.hpp>
 #include <phoenix/replication/events.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -144,7 +143,6 @@ public:
     /// True if the operation is a part of the removal of the whole agent.
     [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
 
-    shared_trace trace;
     /// False if the last application has left the value as readers saw it. It then renews no TTL, and leaves the
     /// agent's version as it is. A cell does not rely on this for a CRDT, since it sees the delta.
     bool is_modification = true;
@@ -220,18 +218,14 @@ public:
 
     /// See field_base::remove() and agent::remove(). The latter ignores `wanted` in the tiers that have no levels.
     [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
-                                             net::nanoseconds timeout, shared_trace trace);
+                                             net::nanoseconds timeout);
 
     /// See field_base::expire_after(). Without `time`, removes the deadline.
     [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                                       consistency_level wanted, net::nanoseconds timeout,
-                                                       shared_trace trace);
+                                                       consistency_level wanted, net::nanoseconds timeout);
 
     /// See field::acquire().
     [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout);
-
-    /// Returns the context of the enclosing node::traced(), if there is one.
-    [[nodiscard]] const shared_trace& current_trace() const noexcept;
 
     /// Puts the key in front of the reason of a failure.
     result<> named(result<> status) const;
