@@ -141,7 +141,7 @@ result<> judge_copies(const departure_plan& plan, const inventories& answers, bo
         errc::invalid_request,
         fmt::format(
             "removing node {} for good may lose {}. Bring the absent nodes back, or accept the loss: repeat "
-            "the command with ACCEPT-LOSS instead of FOREVER (departure::with_loss)",
+            "the removal with departure::with_loss",
             plan.node, loss));
 }
 

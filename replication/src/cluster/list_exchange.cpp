@@ -29,8 +29,7 @@ namespace {
 
 [[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, node_id self, node_id peer) {
     return fmt::format(
-        "{}. Node {} does not take part in Raft-managed member lists: restart it with a member_service "
-        "(phoenix-peer --raft-members)",
+        "{}. Node {} does not take part in Raft-managed member lists: restart it with a member_service",
         describe_exclusion(list, self, peer), peer);
 }
 

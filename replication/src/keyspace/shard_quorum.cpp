@@ -17,7 +17,7 @@ std::vector<node_id> find_holders(const keyspace_state& space, std::uint32_t sha
 
 std::string advice_on_holders(std::span<const node_id> absent) {
     return fmt::format("its data may be on {}: bring that back, or accept the loss by a removal with "
-                       "departure::with_loss (ACCEPT-LOSS in phoenix-peer)",
+                       "departure::with_loss",
                        describe_nodes(absent));
 }
 

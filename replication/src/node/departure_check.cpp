@@ -183,7 +183,7 @@ result<> departure_check::judge(const departure_plan& plan, const inventory_quer
         return result<>::rejected(
             errc::unavailable,
             fmt::format("expected a majority of the members, found no link to node {}. If they "
-                        "are down, and not just cut off, add FORCE (removal_mode::forced)",
+                        "are down, and not just cut off, force the removal (removal_mode::forced)",
                         fmt::join(silent, ", ")));
     }
     std::vector<node_id> loaded;
@@ -197,7 +197,7 @@ result<> departure_check::judge(const departure_plan& plan, const inventory_quer
     if (room) {
         return copies;
     }
-    room.reason += ". FORCE (removal_mode::forced) skips this check";
+    room.reason += ". A forced removal (removal_mode::forced) skips this check";
     return room;
 }
 

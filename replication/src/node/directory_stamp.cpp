@@ -63,8 +63,8 @@ void directory_stamp::expect_permission() const {
         throw_error(errc::invalid_options, fmt::format("opening {}: {}", directory_, why));
     };
     if (is_copy_ && on_copy_ == copied_data::refuse) {
-        refuse("it is a copy of another data directory. Set node_options::on_copy (phoenix-peer "
-               "--copied-data) to "
+        refuse("it is a copy of another data directory. Set the option for copied data "
+               "(node_options::on_copy) to "
                "`moved` if it replaces the original, which has not run since and never runs again. Set it to "
                "`separate`, with another cluster name, to start a cluster of its own with this data");
     }

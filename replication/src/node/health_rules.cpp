@@ -565,7 +565,7 @@ private:
             return {down, node_id(), replicas.alive.empty() ? "has no copy" : "has no copy that has loaded"};
         }
         if (!replicas.has_majority()) {
-            // The copies still serve the level `local`, which is all that caches and phoenix-peer need.
+            // The copies still serve the level `local`, which is all that many programs need.
             return {degraded, node_id(), "has no majority"};
         }
         return {serving.size() < replicas.all.size() ? degraded : ok, node_id(), "lacks a loaded copy"};

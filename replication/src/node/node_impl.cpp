@@ -814,9 +814,8 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
     const auto row = list_.rows().find(plan.node);
     const bool is_for_now = plan.kind == departure::for_now;
     if (list_.number() != 0) {
-        return refuse(
-            "cannot be forgotten, since the member list is Raft-managed: use PHOENIX.MEMBERS REMOVE "
-            "(member_service::remove)");
+        return refuse("cannot be forgotten, since the member list is Raft-managed: remove it from the list "
+                      "(member_service::remove)");
     }
     if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
         return refuse("is running: stop it first");

@@ -300,9 +300,8 @@ std::string shard::loading_obstacle() const {
         return found;
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
-                       "(PHOENIX.PEER REMOVE, node_admin::stop_dialling; also from a fixed member list), or "
-                       "restart one node with --lenient-start "
-                       "(node_options::life.starts_leniently)",
+                       "(node_admin::stop_dialling; also from a fixed member list), or "
+                       "restart one node with a lenient start (node_options::life.starts_leniently)",
                        life_.awaited());
 }
 

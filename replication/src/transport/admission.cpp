@@ -85,7 +85,7 @@ std::string find_objection(const admission_party& judge, const admission_party& 
         return {};
     }
     const std::string name = fmt::format("node {}", judge.node);
-    const std::string option = "set admits_restrictive_nodes (--admit-restrictive-nodes) on ";
+    const std::string option = "set admits_restrictive_nodes on ";
     const std::string advice =
         is_other_program(judge.welcome, applicant.welcome)
             ? "the nodes have no type in common, so check the address, or give the newcomer the "

@@ -75,11 +75,11 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
     const shard_id& id = stored.tag.shard;
     const std::string name = fmt::format("shard {} of {}", id.number, stored_.describe_keyspace(id.keyspace));
     if (found_.shards.contains(id) || (id.is_placed() && id.number >= id.shards)) {
-        throw_error(
-            errc::unreadable_data,
-            fmt::format("reading {}: its manifest does not fit the copies of {}. Start with an empty "
-                        "directory if peers have the data, or else use phoenix-admin journal --repair",
-                        directory_, name));
+        throw_error(errc::unreadable_data,
+                    fmt::format("reading {}: its manifest does not fit the copies of {}. Start with an empty "
+                                "directory if peers have the data, or else repair this one "
+                                "(repair_directory, or phoenix-admin)",
+                                directory_, name));
     }
     bool has_peers = has_peers_;
     if (id.is_placed()) {
@@ -156,7 +156,7 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     if (content.is_complete) {
         copy.delta.restore_vector(loop_.now(), content.has);
         for (batch_vector& each : content.watermarks) {
-            // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
+            // Skips watermarks that `content.has` does not cover: repair_directory() may have cleared it.
             if (each.leq(content.has)) {
                 copy.delta.rejoin().marks().raise(std::move(each));
             }
@@ -250,8 +250,8 @@ void recovery::report_damage(restored_copy* copy, const std::string& what) {
         if (!each.has_peers) {
             throw_error(
                 errc::unreadable_data,
-                fmt::format("{}. {} that could replace the data. Restore a backup, or use phoenix-admin "
-                            "journal --repair to continue without the damaged part",
+                fmt::format("{}. {} that could replace the data. Restore a backup, or repair the directory "
+                            "(repair_directory, or phoenix-admin) to continue without the damaged part",
                             text,
                             has_peers_ ? "A keyspace with factor 1 has no other replica"
                                        : "No peer is configured"));
