@@ -44,7 +44,7 @@ if(PHOENIX_TESTS)
     endforeach()
     if(NOT PHOENIX_NET_ONLY)
       # The tests spend little of their time in these.
-      set(unoptimized admin agents causal client presence pubsub tracing)
+      set(unoptimized admin agents causal client presence pubsub)
       if(PHOENIX_SANITIZE STREQUAL "thread")
         list(APPEND unoptimized codec crdt node keyspace)
       endif()

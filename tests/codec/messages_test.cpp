@@ -79,21 +79,6 @@ BOOST_AUTO_TEST_CASE(a_hello_must_support_at_least_one_version) {
                     "hello.wire_max: expected wire_min (3) or more, found 2"));
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_trace_needs_a_batch_number_and_ids_and_fits_into_the_smallest_frame) {
-    const batch_trace longest{{1, 1}, 1, {std::byte{1}}, {std::byte{1}}, 1, std::string(512, 'x')};
-    BOOST_TEST((decode<batch_trace>(encode(longest, {.frame_bytes_max = 1024}).payload(), {}) == longest));
-    batch_trace wrong = longest;
-    wrong.state += 'x';
-    BOOST_TEST(says(encoding_refusal(errc::limit_exceeded, wrong), "batch_trace.state"));
-    wrong = longest;
-    wrong.parent_id = {};
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.parent_id"));
-    wrong.trace_id = {};
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.trace_id"));
-    wrong.number = 0;
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, wrong), "batch_trace.number"));
-}
-
 BOOST_AUTO_TEST_CASE(a_request_for_objects_must_name_at_least_one) {
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, object_request{.offset = 1}),
                     "object_request.names: expected at least one name"));
@@ -233,7 +218,6 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 128);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 31);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 32);
-    BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 131);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 130);
     BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 29);
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 132);

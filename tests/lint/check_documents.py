@@ -20,7 +20,7 @@ FRONT_PAGE_WORDS_MAX = 700
 QUOTABLE = re.compile(
     r"tests/(guides|peers/apps)/.*\.[ch]pp"
     r"|examples/basics/(agent|all-cores|custom-state|discover|echo|embed-node|hits|http/gateway|presence|rpc|session-store"
-    r"|simulate-mine|trace-write)\.cpp")
+    r"|simulate-mine)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
 FENCED = re.compile(r"^ *```(?P<language>\S*)[^\n]*\n(?P<code>.*?)^ *```$", re.DOTALL | re.MULTILINE)

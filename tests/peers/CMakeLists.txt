@@ -16,8 +16,6 @@ if(TARGET example_phoenix_peer)
   set_tests_properties(peers/tests_need_io_uring PROPERTIES SKIP_RETURN_CODE 77)
   phoenix_command_test(peers/plain_frames "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/plain_frames.py"
     "$<TARGET_FILE:example_phoenix_peer>" --short --flatc "${FLATC_EXECUTABLE}")
-  phoenix_command_test(peers/trace_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/trace_example.py"
-    "$<TARGET_FILE:example_trace-write>")
   phoenix_command_test(peers/presence_example "${Python3_EXECUTABLE}" -B
     "${CMAKE_CURRENT_SOURCE_DIR}/presence_example.py" "$<TARGET_FILE:example_presence>")
   phoenix_command_test(peers/agent_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_example.py"

@@ -35,7 +35,7 @@ def main(given, _):
             made.name, made.log = "the copy", cluster.folder / "copy.log"
             return made
 
-        expect_refusal(on_copy(cluster.name), data, "--copied-data", "moved", "separate")
+        expect_refusal(on_copy(cluster.name), data, "node_options::on_copy", "moved", "separate")
         expect_refusal(on_copy(cluster.name, "--copied-data", "separate"), data, "expected a new name")
         expect_refusal(on_copy("trial", "--copied-data", "moved"), data, "another cluster")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Near --memory-max, peers free expired keys at once and evict cached ones, instead of refusing writes.
+"""Near --memory-max, peers free expired keys at once. Then they refuse writes, and drop no key.
 
   full_memory.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -39,30 +39,24 @@ def check_expiry(peers, prefix, rounds):
     say(f"{40 * rounds} MB of short-lived keys with the prefix {prefix} were accepted")
 
 
-def check_eviction(peers, rounds):
-    count = 2000 * rounds
-    with peers[0].client() as client, peers[1].client() as second, peers[2].client() as third:
-        write(client, [("SET", "session", "kept"), ("SET", "cache:read", "kept")])
-        for first in range(0, count, 20):
-            write(client, [("SET", f"cache:{number}", "x" * 20_000, "EX", 3600) for number in range(first, first + 20)])
-            for reader in client, second, third: # any peer may evict, and knows only its own reads
-                expect(reader("GET", "cache:read") == "kept", "expected that a key which is read all the time stays")
-        expect(client("INCR", "hits") == 1, "expected that a full cache leaves room for a counter")
-        expect(until_served(peers[0], "SET", "raft:lock", "me", "NX", "PX", 5000) == "OK", "expected room for a lock")
-    expect(ask(peers[2], "GET", "session") == "kept", "expected that other keys are never evicted")
-    within(10, lambda: len({len(ask(peer, "KEYS", "cache:*")) for peer in peers}) == 1, "all peers to have the same keys")
-    left = len(ask(peers[0], "KEYS", "cache:*")) - 1
-    evictions = [int(info(peer, "evicted_keys")) for peer in peers]
-    evicted = sum(evictions)
-    expect(left * 20_000 > LIMIT / 4, f"expected the cache to keep much of the limit, found {left} keys")
-    expect(count - left <= evicted < 2 * (count - left), f"expected about {count - left} evictions, found {evicted}")
-    within(10, lambda: ask(peers[0], "DBSIZE") - ask(peers[0], "EXISTS", "raft:lock") == left + 3, "DBSIZE to omit evicted keys")
-    expect(info(peers[0], "maxmemory_policy") == "allkeys-lru", "expected a policy that evicts")
-    say(f"{left} of {count} cached keys are left after {evictions} evictions")
+def check_refusal(peers):
+    """Fills the peers, and returns the number of keys that they have accepted."""
+    with peers[0].client() as client:
+        for count in range(2 * LIMIT // 200_000):
+            try:
+                client.pipeline([("SET", f"kept:{count}", "x" * 200_000, "EX", 3600), ("WAIT", 2, 10_000)])
+            except ReplyError as refused:
+                expect(str(refused).startswith("OOM"), f"expected OOM, found {refused}")
+                break
+    expect(LIMIT / 4 < count * 200_000 < LIMIT, f"expected the keys to take much of the limit, found {count}")
+    within(10, lambda: all(len(ask(peer, "KEYS", "kept:*")) == count for peer in peers), "all peers to keep all keys")
+    expect(info(peers[0], "maxmemory_policy") == "noeviction", "expected the policy that drops no keys")
+    say(f"{count} keys were accepted before the first refusal")
+    return count
 
 
-def check_new_limit(peers):
-    """The status explains the resident memory of a full cache, which then shrinks to a lower limit."""
+def check_new_limit(peers, count):
+    """The status explains the resident memory of a full peer, which keeps its keys under a lower limit."""
     def is_explained():
         found = dict(line.split(":", 1) for line in ask(peers[0], "INFO", "memory").splitlines() if ":" in line)
         purposes = {name: int(size) for name, size in found.items() if name.startswith("mem_")}
@@ -72,21 +66,22 @@ def check_new_limit(peers):
     within(10, is_explained, lambda: f"the lines mem_* to add up, found {ask(peers[0], 'INFO', 'memory')}")
     for peer in peers:
         ask(peer, "CONFIG", "SET", "maxmemory", "16mb")
-    within(10, lambda: all(int(info(peer, "used_memory")) <= 16 << 20 for peer in peers), "the cache to shrink")
-    expect(ask(peers[1], "GET", "session") == "kept" and ask(peers[1], "KEYS", "cache:*"), "expected keys to remain")
+    for peer in peers:
+        expect(ask(peer, "CONFIG", "GET", "maxmemory")[-1] == str(16 << 20), "expected the new limit")
+        expect(len(ask(peer, "KEYS", "kept:*")) == count, "expected all keys to remain")
 
 
 def judge_memory(given, _):
     with Cluster(given.program) as cluster:
-        peers = start_group(cluster, options=(*OPTIONS, "--cache-prefix", "cache:"))
+        peers = start_group(cluster, options=OPTIONS)
         within(30, lambda: all(info(peer, "placed_settled") == "1" for peer in peers), "the shards to be placed")
         for prefix in "brief:", "placed:":
             check_expiry(peers, prefix, given.rounds)
         # Sanitizers replace the allocator, so that the peer cannot count its memory.
         if int(info(peers[0], "used_memory")) < 1 << 20:
             judge.skip("this build does not count its memory")
-        check_eviction(peers, given.rounds)
-        check_new_limit(peers)
+        expect(until_served(peers[0], "SET", "raft:lock", "me", "NX") == "OK", "expected room for a lock")
+        check_new_limit(peers, check_refusal(peers))
 
 
 if __name__ == "__main__":

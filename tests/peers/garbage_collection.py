@@ -164,7 +164,7 @@ def judge_return(given):
         expect("FOREVER, ACCEPT-LOSS or FORCE" in answer(one, "PHOENIX.FORGET", 3, "now"), "expected a syntax error")
         for other in (1, 2):
             away("PHOENIX.LINK", "DOWN", other)
-        expect("add FORCE" in answer(away, "PHOENIX.FORGET", 1), "expected a minority not to forget a peer")
+        expect("force the removal" in answer(away, "PHOENIX.FORGET", 1), "expected a minority not to forget a peer")
         within(10, lambda: answer(one, "PHOENIX.FORGET", 3, "FOREVER", "FORCE") == "OK", "the peer can be forgotten for good")
         for other in (1, 2):
             away("PHOENIX.LINK", "UP", other)

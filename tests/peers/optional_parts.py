@@ -15,7 +15,6 @@ USED_BY_PEER = [
     "client_server",
     "presence_service",
     "pubsub_service",
-    "write_tracer",
 ]
 
 

@@ -240,8 +240,8 @@ def a_program_without_optional_parts_says_so():
     with Program(BUILT_EXAMPLES / "hits", 1, f"{HOST}:{own}", f"{HOST}:{other}"):
         opened = within(20, attempt, "hits to listen")
         opened.close()
-        tracing, no_pubsub, no_presence = 1 << 7, 1 << 25, 1 << 26
-        found = opened.welcome.features & (tracing | no_pubsub | no_presence)
+        no_pubsub, no_presence = 1 << 25, 1 << 26
+        found = opened.welcome.features & (no_pubsub | no_presence)
         expect(found == no_pubsub | no_presence, f"expected no optional parts, found the features {found:#x}")
         expect_error(ConnectionError, "accept_client_reads", Client, *member)
 

@@ -27,7 +27,7 @@ def main(given, _):
             old = peer.data.rename(peer.data.with_suffix(".old"))
             copy(old, peer.data)
             shutil.rmtree(old)
-        expect_refusal(peers[0], peers[0].data, "--copied-data", "moved", "separate")
+        expect_refusal(peers[0], peers[0].data, "node_options::on_copy", "moved", "separate")
 
         commands = [peer.command for peer in peers]
         for count, flags in enumerate((["--copied-data", "moved"], []), 2):

@@ -6,7 +6,6 @@
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/telemetry.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "frame_bugs.hpp"
@@ -109,10 +108,8 @@ void buggy_process::change_object() {
 net::task<std::string> buggy_process::use_objects() {
     replication::node& base = node_;
     if (loop_.random() % 4 == 0) {
-        const auto context = replication::trace_context::parse(
-            "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=b");
         base.batch([&] {
-            base.traced(context.value(), [this] { change_object(); });
+            change_object();
             change_object();
         });
     } else {

@@ -306,7 +306,7 @@ private:
                 const replication::result<std::uint64_t> removed =
                     co_await process.members->remove(node_id(next.key()), next.mapped(), 2s);
                 own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
-                if (!removed && removed.reason.find("ACCEPT-LOSS") != std::string::npos) {
+                if (!removed && removed.reason.find("departure::with_loss") != std::string::npos) {
                     cluster_[node_id(next.key())].may_have_last_copies = true;
                 }
             }

@@ -135,7 +135,7 @@ std::string describe_persistence(const call& c, const replication::node_status& 
     return text;
 }
 
-std::string describe_stats(const call& c, const replication::node_status& status) {
+std::string describe_stats(const call& c) {
     std::string text;
     text += line("total_connections_received", c.owner.connections());
     text += line("total_commands_processed", c.owner.executed_commands());
@@ -339,7 +339,7 @@ void run_info(call& c) {
         text += describe_persistence(c, status);
     }
     if (section("Stats")) {
-        text += describe_stats(c, status) + describe_subscriptions(c.owner);
+        text += describe_stats(c) + describe_subscriptions(c.owner);
     }
     if (section("Replication")) {
         text += line("role", "master");

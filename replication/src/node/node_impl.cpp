@@ -1125,7 +1125,7 @@ net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
 
 void node_impl::set_memory_shares(const node_options& options) {
     memory_ = memory_shares_of(options);
-    shard_.set_memory_shares(shard_options_of(options, nullptr));
+    shard_.set_memory_shares(shard_options_of(options));
     if (log_) {
         log_->set_backlog_max(memory_.journal.share);
     }

@@ -3,7 +3,6 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/detail/agents/cell.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
@@ -72,15 +71,13 @@ struct limited_node : test_cluster {
 };
 
 constexpr std::size_t entry_bytes = 100'000;
-/// The number of such entries that fit below the mark for evictions.
+/// The number of such entries that fit below seven eighths of the limit.
 constexpr std::size_t entries_max = 123;
 
-/// Three nodes, whose keys with the prefix "cache:" are a cache.
-struct caching_nodes : test_cluster {
-    caching_nodes() {
+struct limited_mesh : test_cluster {
+    limited_mesh() {
         for (test_node& each : add_mesh(3)) {
             each.options.memory_max = 16UL << 20;
-            each.options.cache_prefixes = {"cache:"};
             each.types.add<crdt::expiring<names>>("page");
         }
     }
@@ -98,7 +95,7 @@ struct caching_nodes : test_cluster {
         }
     }
 
-    /// Counts the keys with this prefix and the numbers from `first` to before `end`. That is no read.
+    /// Counts the keys with this prefix and the numbers from `first` to before `end`.
     [[nodiscard]] std::size_t count(std::size_t node, const std::string& prefix, std::size_t first,
                                     std::size_t end) const {
         const object_store& objects = unstable::objects(*at(node));
@@ -109,10 +106,6 @@ struct caching_nodes : test_cluster {
             present += found != nullptr && !found->is_removed() ? 1U : 0U;
         }
         return present;
-    }
-
-    [[nodiscard]] std::uint64_t evicted(std::size_t node) const {
-        return at(node)->status().gc.evicted_objects;
     }
 };
 
@@ -208,21 +201,21 @@ BOOST_FIXTURE_TEST_CASE(the_logs_of_raft_groups_share_a_part_of_a_limit_that_is_
     shut_down();
 }
 
-BOOST_FIXTURE_TEST_CASE(a_cache_shrinks_to_a_limit_that_is_set_later, caching_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_limit_that_is_set_later_refuses_writes_and_drops_nothing, limited_mesh) {
     for (test_node& each : nodes()) {
         each.options.memory_max = 0;
     }
     settle();
-    fill(1, "cache:", 200);
-    BOOST_TEST(count(3, "cache:", 0, 200) == 200U);
+    fill(1, "kept:", 200);
     at(2)->admin().set_memory_max(16UL << 20);
     world.run_for(3s);
-    BOOST_TEST(count(3, "cache:", 0, 200) < entries_max + 20);
-    BOOST_TEST(count(3, "cache:", 100, 200) == 100U);
+    BOOST_CHECK_EXCEPTION(put(2, "more"), std::system_error,
+                          [](const std::system_error& e) { return e.code() == errc::memory_full; });
+    BOOST_TEST(count(2, "kept:", 0, 200) == 200U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_minority_counts_its_unsent_changes_and_delivers_them_before_it_catches_up,
-                        caching_nodes) {
+                        limited_mesh) {
     settle();
     partition({3});
     world.run_for(10s);
@@ -250,111 +243,7 @@ BOOST_FIXTURE_TEST_CASE(a_minority_counts_its_unsent_changes_and_delivers_them_b
     BOOST_TEST(at(3)->status().memory.auxiliary.total() == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(three_writers_evict_no_more_than_one_and_other_data_takes_the_room, caching_nodes) {
-    settle();
-    fill(1, "kept:", 20);
-    at(1)->open<crdt::grow_counter>("cache:hits").update([](auto hits) { hits.increment(); });
-    for (std::size_t number = 0; number < 300; ++number) {
-        put(1 + number % 3, "cache:" + std::to_string(number));
-        world.run_for(number % 3 == 2 ? 10ms : 0ms);
-    }
-    settle();
-    const std::size_t left = count(2, "cache:", 0, 300);
-    BOOST_TEST(left >= entries_max - 20 - 5);
-    BOOST_TEST(left <= entries_max - 20 + 5);
-    BOOST_TEST(count(2, "cache:", 205, 300) == 95U);
-    // Writers that act at the same moment may evict the same object.
-    BOOST_TEST(evicted(1) + evicted(2) + evicted(3) < 2 * (300 - left));
-
-    std::size_t more = 0;
-    const auto add_other_data = [&] {
-        for (; more < 200; ++more) {
-            put(2, "more:" + std::to_string(more));
-            world.run_for(5ms);
-        }
-    };
-    BOOST_CHECK_EXCEPTION(add_other_data(), std::system_error,
-                          [](const std::system_error& e) { return e.code() == errc::memory_full; });
-    BOOST_TEST(count(3, "cache:", 0, 300) == 0U);
-    BOOST_TEST(count(3, "kept:", 0, 20) + count(3, "more:", 0, more) == 20 + more);
-    BOOST_TEST(20 + more > entries_max);
-    BOOST_TEST(at(3)->open<crdt::grow_counter>("cache:hits")->value() == 1U);
-}
-
-BOOST_FIXTURE_TEST_CASE(the_writer_spares_objects_that_it_has_read_but_not_for_ever, caching_nodes) {
-    settle();
-    fill(3, "cache:old", 20);
-    for (int number = 0; number < 10; ++number) {
-        BOOST_TEST(at(3)->open<names>("cache:old" + std::to_string(number))->size() == 1U);
-    }
-    fill(3, "cache:", 150);
-    BOOST_TEST(count(1, "cache:old", 0, 10) == 10U);
-    BOOST_TEST(count(1, "cache:old", 10, 20) == 0U);
-    BOOST_TEST(evicted(1) + evicted(2) == 0U);
-    // Other data leaves room for only a few entries, so the rounds of the hand are short.
-    fill(3, "kept:", entries_max - 20);
-    fill(3, "cache:new", 100);
-    BOOST_TEST(count(1, "cache:old", 0, 10) == 0U);
-}
-
-BOOST_FIXTURE_TEST_CASE(a_burst_evicts_at_once_and_spares_the_objects_in_use, caching_nodes) {
-    settle();
-    put(1, "cache:read");
-    const names* const held = &at(1)->open<names>("cache:read").read();
-    for (std::size_t number = 0; evicted(1) == 0; ++number) {
-        put(1, "cache:" + std::to_string(number));
-    }
-    const std::uint64_t before = evicted(1);
-    at(1)->open<names>("other").shrink([&](auto) {
-        put(1, "cache:inner", 3 * entry_bytes);
-        put(1, "cache:inner", 1);
-    });
-    BOOST_TEST(evicted(1) == before);
-    for (std::size_t number = 0; number < 6 * entries_max; ++number) {
-        put(1, "cache:more" + std::to_string(number));
-    }
-    BOOST_TEST(held->size() == 1U);
-}
-
-BOOST_FIXTURE_TEST_CASE(the_writes_of_a_callback_do_not_evict_the_object_that_it_is_shown, caching_nodes) {
-    settle();
-    fill(1, "kept:", entries_max - 2);
-    std::size_t size = 0;
-    const subscription watching = at(1)->open<names>("cache:shown").on_change([&](const names& shown) {
-        if (size == 0) {
-            for (const char* const key : {"a", "b", "c", "d"}) {
-                put(1, key);
-            }
-            size = 1 + shown.size();
-        }
-    });
-    put(1, "cache:shown");
-    world.run_for(10ms);
-    BOOST_TEST(size == 2U);
-}
-
-BOOST_FIXTURE_TEST_CASE(the_tombstones_of_small_objects_are_freed_at_once_without_an_absent_member,
-                        caching_nodes) {
-    settle();
-    fill(1, "kept:", entries_max - 8);
-    world.kill(machine(3));
-    constexpr std::size_t keys = 12'000;
-    for (std::size_t number = 0; number < keys; ++number) {
-        put(1, "cache:" + std::to_string(number), 10);
-        if (number % 200 == 0) {
-            world.run_for(5ms);
-        }
-    }
-    world.run_for(50ms);
-    const gc_status status = at(1)->status().gc;
-    BOOST_TEST(status.excluded == std::vector<node_id>{3});
-    BOOST_TEST(status.evicted_objects > 5000U);
-    BOOST_TEST(status.removed_objects < 2000U);
-    BOOST_TEST(count(2, "cache:", keys - 1000, keys) == 1000U);
-}
-
-BOOST_FIXTURE_TEST_CASE(a_keyspace_that_is_a_cache_shares_one_order_with_the_ordinary_objects,
-                        caching_nodes) {
+BOOST_FIXTURE_TEST_CASE(full_nodes_refuse_writes_and_drop_nothing_even_from_a_cache, limited_mesh) {
     std::vector<keyspace*> pages(4);
     std::vector<keyspace_operation<names, std::string>> operations;
     for (test_node& each : nodes()) {
@@ -366,36 +255,56 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_that_is_a_cache_shares_one_order_with_the_ord
         };
     }
     settle();
-    fill(1, "cache:", 20);
-    for (std::size_t number = 0; number < 200; ++number) {
-        BOOST_TEST_REQUIRE(
-            await(1, pages[1]->update(operations[0], std::to_string(number), text_number(0, entry_bytes),
-                                      consistency_level::majority, 1s))
-                .is_ok());
-        if (number == 0) {
-            BOOST_TEST(await(1, pages[1]->read<names>("0", consistency_level::local, 1s)).is_ok());
+    fill(1, "kept:", 20);
+    std::size_t accepted = 0;
+    result<> written;
+    for (; accepted < 200; ++accepted) {
+        written = await(1, pages[1]->update(operations[0], std::to_string(accepted),
+                                            text_number(0, entry_bytes), consistency_level::all, 1s));
+        if (!written) {
+            break;
         }
+        world.run_for(5ms);
     }
+    BOOST_TEST((written.error == errc::memory_full));
+    BOOST_TEST(20 + accepted > entries_max);
     world.run_for(1s);
-    const auto has_page = [&](std::size_t number) {
+    BOOST_TEST(count(2, "kept:", 0, 20) == 20U);
+    for (std::size_t number = 0; number < accepted; ++number) {
         const names* const found = pages[2]->find_here<names>(std::to_string(number));
-        return found != nullptr && found->size() == 1;
-    };
-    BOOST_TEST(count(2, "cache:", 0, 20) == 0U);
-    for (std::size_t number = 0; number < 200; ++number) {
-        BOOST_TEST((has_page(number) == (number == 0 || number >= 85) || (number > 70 && number < 85)),
-                   number);
+        BOOST_TEST((found != nullptr && found->size() == 1), number);
     }
-    BOOST_TEST(evicted(1) >= 220 - entries_max - 2);
     shut_down();
 }
 
-BOOST_FIXTURE_TEST_CASE(a_node_that_is_short_of_memory_frees_expired_objects_before_it_evicts,
-                        caching_nodes) {
+BOOST_FIXTURE_TEST_CASE(the_tombstones_of_small_objects_are_freed_at_once_without_an_absent_member,
+                        limited_mesh) {
+    settle();
+    fill(1, "kept:", entries_max);
+    world.kill(machine(3));
+    constexpr std::size_t keys = 12'000;
+    for (std::size_t number = 0; number < keys; ++number) {
+        put(1, "small:" + std::to_string(number), 10);
+        if (number >= 1000) {
+            at(1)->open<names>("small:" + std::to_string(number - 1000)).remove();
+        }
+        if (number % 200 == 0) {
+            world.run_for(5ms);
+        }
+    }
+    world.run_for(50ms);
+    const gc_status status = at(1)->status().gc;
+    BOOST_TEST(status.excluded == std::vector<node_id>{3});
+    BOOST_TEST(status.removed_objects < 2000U);
+    BOOST_TEST(count(2, "small:", keys - 1000, keys) == 1000U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_that_is_short_of_memory_frees_expired_objects_instead_of_refusing_writes,
+                        limited_mesh) {
     // The others, including the first member, have no reason to hurry.
     at(1).options.memory_max = at(2).options.memory_max = 0;
     settle();
-    fill(3, "cache:", 80);
+    fill(3, "kept:", 80);
     const auto put_expiring = [&](std::size_t number, std::chrono::milliseconds lifetime) {
         auto entry = at(3)->open<crdt::expiring<names>>(std::to_string(number));
         entry.update([](auto set) { set.add(text_number(0, entry_bytes)); });
@@ -405,24 +314,15 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_short_of_memory_frees_expired_objects_bef
         put_expiring(number, 200ms);
         world.run_for(10ms);
     }
-    BOOST_TEST(evicted(3) == 0U);
     BOOST_TEST(at(3)->status().gc.expired_objects > 100U);
 
-    // A full node rests while no deadline has passed.
-    fill(3, "cache:more", 50);
+    // A node that is short of memory rests while no deadline has passed.
+    fill(3, "more:", 45);
     put_expiring(0, 1h);
     world.run_for(5s);
     const std::uint64_t sent = at(3)->status().links.at(0).totals.sent_bytes;
     world.run_for(10s);
     BOOST_TEST(at(3)->status().links.at(0).totals.sent_bytes - sent < 5000U);
-}
-
-BOOST_AUTO_TEST_CASE(the_fields_of_agents_are_not_evictable) {
-    using field_cell = agents::detail::cell<names>;
-    type_registry types;
-    types.add<field_cell>("field");
-    BOOST_TEST(types.at<field_cell>().is_removable());
-    BOOST_TEST(!types.at<field_cell>().is_evictable());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

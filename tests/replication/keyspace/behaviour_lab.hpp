@@ -46,7 +46,6 @@ public:
     virtual subscription on_prefix(std::string prefix, event_handler handler,
                                    std::function<void()> on_loaded) = 0;
 
-    virtual net::task<result<>> add_traced(std::string key, trace_context context) = 0;
     virtual void accept_clients(client_check check) = 0;
     /// Returns client_options::keyspace, and the text that clients put before a key.
     [[nodiscard]] virtual std::pair<std::string, std::string> client_names() const = 0;
@@ -112,11 +111,6 @@ public:
     subscription on_prefix(std::string prefix, event_handler handler,
                            std::function<void()> on_loaded) override {
         return node_.on_change<words>(prefix, std::move(handler), std::move(on_loaded));
-    }
-
-    net::task<result<>> add_traced(std::string key, trace_context context) override {
-        node_.traced(context, [&] { node_.open<words>(key).update([](auto text) { text.add("tea"); }); });
-        co_return result<>();
     }
 
     void accept_clients(client_check check) override {
@@ -190,14 +184,6 @@ public:
     subscription on_prefix(std::string prefix, event_handler handler,
                            std::function<void()> on_loaded) override {
         return space.on_change_prefix<words>(prefix, std::move(handler), std::move(on_loaded));
-    }
-
-    net::task<result<>> add_traced(std::string key, trace_context context) override {
-        const auto write = [&] {
-            return space.update(add_word, key, "tea", consistency_level::local, request_timeout);
-        };
-        const result<> written = co_await owner.traced(context, write);
-        co_return written;
     }
 
     void accept_clients(client_check check) override {

@@ -21,43 +21,6 @@ void for_each_kind(const std::function<void(behaviour_lab&)>& test, const node_o
     }
 }
 
-const trace_context& lab_trace() {
-    static const trace_context context({std::byte{1}}, {std::byte{2}}, trace_context::sampled, "tea=green");
-    return context;
-}
-
-/// Collects the first step and the outcome of each span, as in " changed:ok".
-class span_log {
-public:
-    explicit span_log(behaviour_lab& lab) {
-        for (const node_id id : lab.ids()) {
-            hooks_.push_back(lab[id]->on_trace([this, id](const trace_event& event) {
-                BOOST_TEST((event.context == lab_trace()));
-                std::string& text = spans_.try_emplace({id, event.span}, to_string(event.step)).first->second;
-                if (event.step == trace_step::ended) {
-                    text.append(":").append(to_string(event.outcome));
-                }
-            }));
-        }
-    }
-
-    [[nodiscard]] std::string take() {
-        std::multiset<std::string> sorted;
-        for (const auto& each : std::exchange(spans_, {})) {
-            sorted.insert(each.second);
-        }
-        std::string text;
-        for (const std::string& each : sorted) {
-            text.append(" ").append(each);
-        }
-        return text;
-    }
-
-private:
-    std::map<std::pair<node_id, std::uint64_t>, std::string> spans_;
-    std::vector<subscription> hooks_;
-};
-
 type_registry guest_types() {
     type_registry types;
     types.add<words>();
@@ -295,60 +258,6 @@ BOOST_AUTO_TEST_CASE(writes_removals_deadlines_and_tokens_survive_a_loss_of_powe
         BOOST_TEST(lab.read(lab.user, "{t}removed") == "");
     };
     for_each_kind(test, options);
-}
-
-// --- Traces.
-
-BOOST_AUTO_TEST_CASE(a_trace_follows_a_write_from_the_asking_node_to_all_replicas) {
-    for_each_kind([](behaviour_lab& lab) {
-        span_log spans(lab);
-        lab.world.run_for(5s);
-        BOOST_TEST(lab.await(lab.user, lab.state(lab.user).add_traced(lab.key, lab_trace())).is_ok());
-        lab.put(lab.key, "not traced");
-        lab.pause();
-        std::string expected =
-            lab.state(lab.user).is_replica_of(lab.key) ? " changed:ok joined:ok" : " changed:ok forwarded:ok";
-        for (std::size_t others = 1; others < lab.replicas.size(); ++others) {
-            expected += " joined:ok";
-        }
-        BOOST_TEST(spans.take() == expected);
-    });
-}
-
-BOOST_AUTO_TEST_CASE(the_deadline_and_the_removal_of_a_field_are_traced) {
-    behaviour_lab lab(field_kind(false));
-    span_log spans(lab);
-    lab.put(lab.key, "tea");
-    node& user = *lab[lab.user];
-    auto one = user.open_agent<note>(lab.key);
-    BOOST_TEST(
-        lab.await(lab.user, user.traced(lab_trace(), [&] { return one.text.expire_after(1h); })).is_ok());
-    lab.pause();
-    BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
-    BOOST_TEST(lab.await(lab.user, user.traced(lab_trace(), [&] { return one.remove(); })).is_ok());
-    lab.pause();
-    BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
-}
-
-BOOST_AUTO_TEST_CASE(all_shards_share_the_limit_of_traced_writes) {
-    behaviour_lab lab(placed_kind(true), {.tracing = {.writes_max = 1}});
-    span_log spans(lab);
-    ordinary_adapter ordinary(*lab[lab.user]);
-    const auto write = [&](state_adapter& state) {
-        lab.await(lab.user, state.add_traced(lab.key, lab_trace())).throw_if_failed();
-    };
-    write(ordinary);
-    write(lab.state(lab.user));
-    lab.pause();
-    BOOST_TEST(spans.take() == " changed:limit changed:ok joined:ok joined:ok joined:ok");
-    // A context that one shard keeps for absent members gives way to a write in another shard.
-    lab.set_cut_off(lab.user, true);
-    lab.pause();
-    write(ordinary);
-    lab.pause();
-    write(lab.state(lab.user));
-    lab.pause();
-    BOOST_TEST(spans.take() == " changed:no_peer changed:no_peer");
 }
 
 // --- Clients.

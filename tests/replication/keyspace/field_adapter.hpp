@@ -83,14 +83,6 @@ public:
         });
     }
 
-    net::task<result<>> add_traced(std::string key, trace_context context) override {
-        agents::agent<note> one = open(key);
-        const auto write = [&] {
-            return one.text.update([](auto text) { text.add("tea"); });
-        };
-        co_return co_await node_.traced(context, write);
-    }
-
     void accept_clients(client_check check) override {
         accept_client_writes(node_, &note::text, std::move(check));
     }

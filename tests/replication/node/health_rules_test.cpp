@@ -138,13 +138,11 @@ BOOST_AUTO_TEST_CASE(the_only_copy_of_a_shard_may_stop_only_with_a_disk_or_as_a_
     }
 }
 
-BOOST_AUTO_TEST_CASE(almost_full_memory_is_no_problem_for_a_cache) {
+BOOST_AUTO_TEST_CASE(almost_full_memory_degrades_the_health) {
     auto reports = healthy_reports(1);
     reports[1].memory_used = 980;
     reports[1].memory_max = 1000;
     BOOST_TEST(to_string(judge_health(1, reports).level) == "degraded");
-    reports[1].evicts = true;
-    BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

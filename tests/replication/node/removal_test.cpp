@@ -32,7 +32,7 @@ BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
             const result<std::uint64_t> refused = here.remove(1, 3, departure::for_good, mode);
             BOOST_TEST(is_outcome(refused, rejected, "may lose all data of shards "));
             BOOST_TEST(is_outcome(refused, rejected, "of 'placed'"));
-            BOOST_TEST(is_outcome(refused, rejected, "ACCEPT-LOSS"));
+            BOOST_TEST(is_outcome(refused, rejected, "departure::with_loss"));
         }
         BOOST_TEST(here.is_member(3));
         BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), ok, "loses all data of shards "));
@@ -175,16 +175,6 @@ BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
         BOOST_TEST(is_outcome(here.remove(1, 3, kind), rejected, "out of memory"));
     }
     BOOST_TEST(here.remove(1, 3, departure::for_good, removal_mode::forced).is_ok());
-}
-
-BOOST_AUTO_TEST_CASE(a_full_cache_keeps_no_node_from_leaving) {
-    removal_lab here;
-    here.factor = 2;
-    here.common.memory_max = small_memory;
-    here.common.cache_prefixes = {""};
-    here.start(3, true);
-    here.fill(270);
-    BOOST_TEST(is_outcome(here.await(here[3], list_of(here[3]).leave()), ok, ""));
 }
 
 BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
