@@ -1,4 +1,4 @@
-"""The hashes of objects, and their Merkle tree. See "Repairs" in docs/reference/wire-members.md."""
+"""The hashes of objects, and their Merkle tree. See "Repairs" in docs/reference/wire-clients.md."""
 
 import ctypes
 import hmac

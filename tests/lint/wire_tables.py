@@ -1,13 +1,11 @@
-"""The tables of the wire reference show the schemas: each message once over all pages, and the kinds of frames.
+"""The tables of the wire reference show the schemas: the messages that clients use, and the kinds of frames.
 
-A table stands between `<!-- schema: NAME ... -->` and `<!-- end -->`. A struct follows the first message that uses it,
-and other pages link to it. Comments in the schemas link to `#anchor` as if the reference were one page, so no two of
-its headings may be equal. --fix updates the tables.
+A table stands between `<!-- schema: NAME ... -->` and `<!-- end -->`. A struct follows the first message of the page
+that uses it. --fix updates the tables.
 """
 
 import re
 import sys
-from collections import Counter
 
 import tree
 
@@ -15,54 +13,31 @@ sys.path.insert(0, str(tree.root() / "codec" / "schema"))
 import fbs
 
 FOLDER = "docs/reference/"
-PAGES = ("wire.md", "wire-clients.md", "wire-members.md", "wire-services.md", "wire-encodings.md")
+PAGES = ("wire.md", "wire-clients.md")
 BLOCK = re.compile(r"(<!-- schema: ([\w ]+) -->\n).*?(<!-- end -->)", re.DOTALL)
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SCHEMAS = fbs.Schemas()
 TABLES = {each.snake_name: each for each in SCHEMAS.tables}
+FILE_OF = {each: f"{file.name}.fbs" for file in SCHEMAS.files for each in file.definitions}
 
 
-def anchors(text):
-    return [re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in HEADING.findall(text)]
+def sections(pages):
+    """Returns {name in a marker: (its page, the anchor above it)}. `pages` maps file names to texts."""
+    def anchor(text):
+        return re.sub(r"[^\w -]", "", HEADING.findall(text)[-1].lower()).replace(" ", "-")
 
-
-class Layout:
-    """The places of all headings, messages and structs in `pages`, which maps file names to texts."""
-
-    def __init__(self, pages):
-        self.page_of = {anchor: page for page, text in pages.items() for anchor in anchors(text)}
-        self.shown = []  # (page, name) for each name in a marker
-        self.section_of = {}  # the anchor above each table and struct
-        self.structs_after = {}
-        for page, text in pages.items():
-            for block in BLOCK.finditer(text):
-                for name in block[2].split() if block[2] != "kinds" else ():
-                    self.shown.append((page, name))
-                    if table := TABLES.get(name):
-                        fresh = [each for each in SCHEMAS.structs_in(table) if each not in self.section_of]
-                        self.structs_after[table] = fresh
-                        self.section_of |= dict.fromkeys([table, *fresh], anchors(text[:block.start()])[-1])
-
-    def resolve(self, page, text):
-        """Adds the file name to each link whose heading is on another page. check_documents finds missing headings."""
-        def link(found):
-            target = self.page_of.get(found[1], page)
-            return found[0] if target == page else f"]({target}#{found[1]})"
-
-        return re.sub(r"\]\(#([\w-]+)\)", link, text)
+    return {name: (page, anchor(text[:block.start()])) for page, text in pages.items()
+            for block in BLOCK.finditer(text) if block[2] != "kinds" for name in block[2].split()}
 
 
 def text_and_checks(doc):
-    text, _, checks = " ".join(doc).replace("](docs/", "](../../docs/").partition("Checks: ")
+    text, _, checks = " ".join(doc).partition("Checks: ")
     return text.strip(), checks
 
 
-def type_text(field, layout, page):
+def type_text(field):
     enum = SCHEMAS.type_of(field, "enum")
     name = fbs.SCALARS.get(enum.base if enum else field.type, field.type)
-    section = layout.section_of.get(SCHEMAS.type_of(field, "struct"))
-    if section and layout.page_of[section] != page:
-        name = f"[{name}](#{section})"
     return f"[{name}]" if field.is_list else name
 
 
@@ -91,23 +66,33 @@ def checks(field):
         text_and_checks(field.doc)[1]]))
 
 
-def describe(definition, layout, page):
+def describe(definition):
     is_table = definition.category == "table"
     pools = SCHEMAS.pools(definition) if is_table else {}
     title = f"`{definition.snake_name}`" if is_table else f"struct {definition.name}"
-    text, rules = text_and_checks(definition.doc)
-    rows = [(f"**{title}**", "", text, rules)]
-    rows += [(f"`{each.name}`", type_text(each, layout, page), meaning(each, pools), checks(each))
-             for each in definition.fields]
+    rows = [(f"**{title}**", "", *text_and_checks(definition.doc))]
+    rows += [(f"`{each.name}`", type_text(each), meaning(each, pools), checks(each)) for each in definition.fields]
     return "".join(f"| {' | '.join(row)} |\n".replace("|  ", "| ") for row in rows)
 
 
-def kinds(layout):
-    def name(frame):
-        section = frame.snake_name if frame.snake_name in layout.page_of else layout.section_of.get(frame)
-        return f"[`{frame.snake_name}`](#{section})" if section else f"`{frame.snake_name}`"
+def messages(names, shown):
+    """Returns the table for a marker. `shown` collects the definitions that the page already has."""
+    tables = [TABLES[name] for name in names.split() if name in TABLES]
+    fresh = dict.fromkeys(each for table in tables for each in (table, *SCHEMAS.structs_in(table)) if each not in shown)
+    shown.update(fresh)
+    return "| field | type | meaning | checks |\n| --- | --- | --- | --- |\n" + "".join(map(describe, fresh))
 
-    cells = [f"{name(each)} | {each.kind} | {each.attributes['lane']}" for each in SCHEMAS.frames]
+
+def kinds(page, section_of):
+    """Returns the table of all kinds. Each links to its section, or else to its schema."""
+    def target(frame):
+        if frame.snake_name not in section_of:
+            return f"../../codec/schema/{FILE_OF[frame]}"
+        other, anchor = section_of[frame.snake_name]
+        return f"{other * (other != page)}#{anchor}"
+
+    cells = [f"[`{each.snake_name}`]({target(each)}) | {each.kind} | {each.attributes['lane']}"
+             for each in SCHEMAS.frames]
     half = (len(cells) + 1) // 2
     return "| kind | number | lane | | kind | number | lane |\n|" + " --- |" * 7 + "\n" + "".join(
         f"| {left} | | {right} |\n" for left, right in zip(cells[:half], cells[half:] + ["| |"]))
@@ -115,18 +100,14 @@ def kinds(layout):
 
 def updated(pages):
     """Returns the pages with new tables."""
-    layout = Layout(pages)
-
-    def table(page, names):
-        if names == "kinds":
-            return kinds(layout)
-        messages = [TABLES[name] for name in names.split() if name in TABLES]
-        return "| field | type | meaning | checks |\n| --- | --- | --- | --- |\n" + "".join(
-            describe(each, layout, page) for message in messages for each in (message, *layout.structs_after[message]))
-
     def refill(page):
-        return BLOCK.sub(lambda found: f"{found[1]}\n{layout.resolve(page, table(page, found[2]))}\n{found[3]}",
-                         pages[page])
+        shown = set()
+
+        def block(found):
+            table = kinds(page, sections(pages)) if found[2] == "kinds" else messages(found[2], shown)
+            return f"{found[1]}\n{table}\n{found[3]}"
+
+        return BLOCK.sub(block, pages[page])
 
     return {page: refill(page) for page in pages}
 
@@ -136,19 +117,13 @@ def problems(pages):
     for page, text in updated(pages).items():
         if text != pages[page]:
             yield page, "expected the tables of the present schemas (--fix updates them)"
-    shown = Layout(pages).shown
-    names = Counter(name for _, name in shown)
-    for name, each in TABLES.items():
-        if (each.kind or 0) < fbs.FIRST_APPLICATION_KIND and "compressed" not in each.attributes and not names[name]:
-            yield PAGES[0], f"expected a marker that names {name}, on any page"
-    for page, name in shown:
-        if name not in TABLES or names[name] > 1:
-            yield page, f"expected only names of tables, each once over all pages, found {name}"
-    headings = Counter(anchor for text in pages.values() for anchor in anchors(text))
-    for page, text in pages.items():
-        for anchor in anchors(text):
-            if headings[anchor] > 1:
-                yield page, f"expected each heading once over all pages, found #{anchor} again"
+    section_of = sections(pages)
+    for name, table in TABLES.items():
+        if FILE_OF[table] == "client.fbs" and name not in section_of:
+            yield PAGES[-1], f"expected a marker that names {name}"
+    for name, (page, _) in section_of.items():
+        if name not in TABLES:
+            yield page, f"expected only names of tables, found {name}"
 
 
 def read_pages(root):
@@ -163,14 +138,15 @@ def prove():
     def section(title, names):
         return f"## {title}\n<!-- schema: {names} -->\nstale\n<!-- end -->\n"
 
-    pages = {"a.md": section("Records", "ping behind"), "b.md": section("TLS", "hello durable_batches")}
-    first, second = updated(pages).values()
-    complaints = str(list(problems(pages | {"c.md": section("TLS", "ping")})))
-    expected = [(first, "`token`"), (first, "struct VectorEntry"), (second, "[[VectorEntry](a.md#records)]"),
-                (second, "[records](a.md#records)"), (second, "[TLS](#tls)"), (complaints, "--fix"),
-                (complaints, "found ping"), (complaints, "names batch,"), (complaints, "found #tls")]
+    pages = {"a.md": section("Kinds", "kinds") + section("Records", "ping behind"),
+             "b.md": section("TLS", "hello nonsense")}
+    first = updated(pages)["a.md"]
+    complaints = str(list(problems(pages)))
+    expected = [(first, "`token`"), (first, "struct VectorEntry"), (first, "[`ping`](#records)"),
+                (first, "[`hello`](b.md#tls)"), (first, "[`batch`](../../codec/schema/delta.fbs)"),
+                (complaints, "--fix"), (complaints, "found nonsense"), (complaints, "names client_write")]
     return ([f"expected {part}, found {text}" for text, part in expected if part not in text]
-            + [f"expected no {part}, found {second}" for part in ("stale", "struct VectorEntry") if part in second])
+            + [f"expected no stale text, found {first}"] * ("stale\n" in first))
 
 
 if __name__ == "__main__":

@@ -160,7 +160,7 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
         shape = cluster_shape::orderly_from(random);
     }
     if (kind == damage::lost_changes) {
-        // With more keys, nodes can differ in more objects than one sketch (docs/reference/wire.md) can identify.
+        // With more keys, nodes can differ in more objects than one sketch can identify.
         shape.keys *= random.between(1, 5);
     }
     if (kind == damage::flipped_bits) {

@@ -499,7 +499,7 @@ std::optional<std::string_view> redis_value::peek_string(std::span<const std::by
             }
         }
     };
-    // The format is described in docs/reference/wire.md.
+    // The format is described in docs/reference/wire-encodings.md.
     skip_numbers(1); // the version of the encoding
     const std::uint8_t parts = in.read_byte();
     if ((parts & (content_part | field_counters_part)) != content_part) {

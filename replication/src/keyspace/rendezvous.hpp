@@ -9,7 +9,7 @@
 // with a shard's position in the order as its score. All members then have the same scores to give, which halves the
 // variance of their loads. So the limit is rarely reached, and rarely moves a shard between two members that stay.
 //
-// All releases and machines calculate the same results (docs/reference/wire.md).
+// All releases and machines must calculate the same results: no message carries the assignment.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_SUITE(cache_tier)
 BOOST_AUTO_TEST_CASE(concurrent_misses_share_a_request_and_leave_a_copy) {
     cache_lab lab(5);
     lab.warm_up();
-    BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in docs/reference/wire.md
+    BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in codec/schema/cache.fbs
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(2, key, "tea") == "ok");
     const auto first = lab.spawn(lab.at(3), lab[3].get(key, 1s));

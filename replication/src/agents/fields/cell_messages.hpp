@@ -1,4 +1,4 @@
-// The operations that fields define in their keyspaces, with their arguments and results (docs/reference/wire.md).
+// The operations that fields define in their keyspaces, with their arguments and results.
 #pragma once
 
 #include <phoenix/crdt/hybrid_clock.hpp>

@@ -64,7 +64,7 @@ constexpr net::nanoseconds forwarded_timeout_max = std::chrono::seconds(60);
     return code == errc::limit_exceeded ? errc::limit_exceeded : errc::invalid_request;
 }
 
-/// Replaces the error by one that docs/reference/wire.md lists for writes.
+/// Replaces the error by one that docs/reference/wire-clients.md lists for writes.
 [[nodiscard]] result<> status_for_client(result<> status) noexcept {
     if (status.outcome == outcome::rejected) {
         status.error = cause_of_refusal(status.error);

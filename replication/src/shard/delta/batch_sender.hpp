@@ -86,7 +86,7 @@ public:
     [[nodiscard]] bool needs_transfer() const noexcept { return needs_transfer_; }
 
     /// Records how many frames of atomic and multi-part batches the peer has received so far (see `batch_ack` in
-    /// docs/reference/wire.md). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
+    /// codec/schema/delta.fbs). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
     void acknowledge_parts(net::monotonic_time now, std::uint64_t parts);
 
     [[nodiscard]] const send_window& window() const noexcept { return window_; }

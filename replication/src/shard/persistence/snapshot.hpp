@@ -8,7 +8,7 @@
 //   }
 //
 // A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer
-// (docs/reference/wire.md). Each frame is compressed as one item of block_file.hpp.
+// (codec/schema/delta.fbs). Each frame is compressed as one item of block_file.hpp.
 //
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a

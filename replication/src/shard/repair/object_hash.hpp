@@ -1,4 +1,4 @@
-// The keyed hash function for the keys and contents of objects: XXH3-128 or SHA-256 (docs/reference/wire.md,
+// The keyed hash function for the keys and contents of objects: XXH3-128 or SHA-256 (docs/reference/wire-clients.md,
 // "Repairs"). Not thread-safe.
 #pragma once
 

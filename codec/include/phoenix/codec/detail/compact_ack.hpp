@@ -7,7 +7,7 @@
 //   const ack restored = expander.expand(received.payload(), bounds);
 //
 // In a partial mesh, every node's version vector travels over every link, so acks outweigh small batches. An entry
-// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. docs/reference/wire.md
+// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. codec/schema/compressed.fbs
 // specifies the format. Not thread-safe.
 #pragma once
 

@@ -4,7 +4,7 @@
 //   mine.peers.push_back({.about = here, .has = vector});
 //   const frame sent = encode(mine, bounds);
 //
-// A version vector has at most one entry per origin, and is sorted by origin. docs/reference/wire.md explains acks and
+// A version vector has at most one entry per origin, and is sorted by origin. codec/schema/delta.fbs explains acks and
 // transfers.
 #pragma once
 

@@ -4,7 +4,7 @@
 //   const frame sent = encode(mine, bounds);
 //
 // An object's `name` is a hash of its type and key. Its `state` is a hash of its content. Sums are modulo 2^61 - 1.
-// docs/reference/wire.md defines these hashes and sums, and explains the comparison.
+// docs/reference/wire-clients.md defines these hashes and sums, and explains the comparison.
 #pragma once
 
 #include <phoenix/codec/detail/generated/repair.hpp>
