@@ -15,6 +15,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -101,6 +102,8 @@ struct bench {
     executor run;
     net::listener door;
     server_options options;
+    /// The events of the warnings that were logged.
+    const std::set<std::string>* warnings = nullptr;
 };
 
 net::task<std::string> read_to(net::stream& peer, std::string_view end) {
@@ -132,13 +135,19 @@ void on_a_port(talk body, const server_options& options = {}) {
     for (const net::driver_kind driver : {net::driver_kind::automatic, net::driver_kind::asio}) {
         net::loop_options settings;
         settings.driver = driver;
-        settings.log.level = net::log_level::error;
+        std::set<std::string> warnings;
+        settings.log.level = net::log_level::warning;
+        settings.log.sink = [&warnings](const net::log_record& record) {
+            warnings.emplace(record.event);
+        };
         net::loop owner(settings);
-        owner.run([](net::loop& on, talk what, const server_options* with) -> net::task<> {
+        owner.run([](net::loop& on, talk what, const server_options* with,
+                     const std::set<std::string>* logged) -> net::task<> {
             bench here(on);
             here.options = *with;
+            here.warnings = logged;
             co_await net::with_scope(&serve_while, &here, what);
-        }(owner, body, &options));
+        }(owner, body, &options, &warnings));
     }
 }
 
@@ -209,7 +218,7 @@ net::task<> leaves_too_much_unread(bench& here) {
     co_await peer.write(requests);
     co_await peer.flush();
     // A client that began to read now could keep up with the server, and would never reach the limit.
-    while (here.run.stats().describe_errors().empty()) {
+    while (!here.warnings->contains("too_many_replies")) {
         co_await net::sleep_for(1ms);
     }
     const std::string said = co_await read_to_end(peer);
@@ -293,7 +302,7 @@ net::task<> costs_the_one_with_the_most(bench& here) {
     // Only the combined limit for all clients is exceeded. `greedy` has more unread replies, so it is disconnected.
     co_await greedy.write("SET a " + std::string(60'000, 'v') + "\r\n");
     co_await greedy.write(repeated("GET a\r\n", 1000));
-    while (here.run.stats().calls() < 1001) {
+    while (here.run.executed_commands() < 1001) {
         co_await net::sleep_for(1ms);
     }
     BOOST_TEST(here.run.clients().size() == 2U);
@@ -316,7 +325,7 @@ net::task<> many_ask_at_once(bench& here) {
         co_await each.write("MGET" + repeated(" a", 200) + "\r\n");
     }
     // Each reply has 12 MB, of which the kernel takes a part. Only one client beyond the limit may linger.
-    while (here.run.stats().calls() < 9) {
+    while (here.run.executed_commands() < 9) {
         co_await net::sleep_for(1ms);
     }
     const net::loop& on = co_await net::this_loop();
