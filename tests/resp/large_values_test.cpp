@@ -71,6 +71,7 @@ std::string append_while(bench& run, std::string_view suffix,
                          const std::vector<std::string_view>& meanwhile) {
     const std::vector<std::string_view> request{"APPEND", "a", suffix};
     client_state appending;
+    run.run.access().greet(appending.login);
     reply_writer reply;
     outcome last = run.run.execute(appending, request, reply);
     BOOST_TEST((last.what == outcome::kind::pause));
