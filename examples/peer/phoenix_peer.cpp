@@ -17,7 +17,6 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/backup/backup_directory.hpp>
-#include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/executor.hpp>
 #include <peer/commands/heap.hpp>
@@ -343,7 +342,6 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (placed) {
         placed->run_requests_with(run);
     }
-    enable_restores(node, run, "keys", group, *raft_values);
     run.access().configure(options.access);
     replication::set_client_handler<redis_value>(node,
                                                  [&run](const auto& write) { run_client_write(run, write); });

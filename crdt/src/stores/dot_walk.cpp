@@ -51,22 +51,6 @@ dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, 
     return made;
 }
 
-dot_walk::step dot_walk::next_untaken(const causal_context& context, std::size_t count, const finder& find) {
-    const causal_context found = advance(context, count, find);
-    removed_.clear();
-    step made;
-    // without() would pass over all intervals of `taken_` in each step.
-    found.for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
-        for (dot each{replica, first}; each.counter <= last; ++each.counter) {
-            if (!taken_.contains(each)) {
-                made.live.insert(each);
-            }
-        }
-    });
-    made.is_last = has_all_live_;
-    return made;
-}
-
 causal_context dot_walk::advance(const causal_context& context, std::size_t count, const finder& find) {
     // Steps grow with the rate of writes, in order to catch up with them.
     const std::uint64_t before = std::exchange(known_dots_, context.count());

@@ -1,10 +1,8 @@
-// The command PHOENIX.BACKUP, which sends a backup of the cluster to a client, or restores one that a client sends.
+// The command PHOENIX.BACKUP, which sends a backup of the cluster to a client.
 //
-//   SAVE BEGIN [PARTIAL]                      saves a backup, and describes it
-//   SAVE READ                                 returns its next bytes; none at its end
-//   SAVE END                                  confirms that the client has stored it
-//   RESTORE WRITE bytes                       appends to the backup that the client sends
-//   RESTORE APPLY [PREFIX text] [OVERWRITE]   verifies and restores it
+//   BEGIN [PARTIAL]     saves a backup, and describes it
+//   READ                returns its next bytes; none at its end
+//   END                 confirms that the client has stored it
 //
 // A connection has at most one transfer, which ends with its last step, with an error, or with the connection.
 #pragma once
@@ -15,7 +13,6 @@
 #include <peer/backup/backup_directory.hpp>
 #include <peer/commands/executor.hpp>
 
-#include <cstddef>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -23,9 +20,6 @@
 namespace resp {
 
 struct call;
-
-/// The size of the parts of a transfer. It is below the size at which a peer whose memory is full refuses a request.
-inline constexpr std::size_t backup_chunk_bytes = 128UL * 1024;
 
 void run_phoenix_backup(call& c);
 

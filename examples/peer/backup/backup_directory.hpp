@@ -11,6 +11,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
@@ -55,7 +56,7 @@ private:
     const phoenix::replication::telemetry::registration metric_;
 };
 
-/// A backup on its way to or from one client. The library saves and restores only files, so it passes through one.
+/// A backup on its way to one client. The library writes only files, so it passes through one.
 struct staged_backup {
     /// Chooses an unused path. Throws command_error if the peer has no directory. `directory` must outlive this object.
     explicit staged_backup(backup_directory& directory) : owner(directory), path(directory.next_path()) {}
@@ -69,17 +70,9 @@ struct staged_backup {
     backup_directory& owner;
     const std::string path;
     std::optional<phoenix::net::file> file;
-    /// The number of bytes that were sent or received.
+    /// The number of bytes that were sent.
     std::uint64_t position = 0;
-
-    struct download {
-        std::uint64_t bytes;
-        std::uint64_t time;
-        bool is_complete;
-    };
-
-    /// Describes a backup that this peer has saved. Empty for one that the client sends.
-    std::optional<download> saved;
+    phoenix::replication::backup_summary saved;
 };
 
 } // namespace resp

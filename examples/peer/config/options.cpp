@@ -225,6 +225,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     }
     options.directory = data;
     options.on_copy = on_copy;
+    options.restore_from = restore_from;
     options.snapshot_compression = snapshot_compression;
     options.memory_max = memory_max;
     options.gc.on_absence = on_absence;
@@ -429,10 +430,12 @@ parsed_options parse_options(int argc, char** argv) {
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
                    "keys are kept only "
                    "in memory");
-    app.add_option(
-           "--backup-directory", made.backups,
-           "The directory that holds a backup while it is sent or received. By default, that of --data")
+    app.add_option("--backup-directory", made.backups,
+                   "The directory that holds a backup while it is sent. By default, that of --data")
         ->check(CLI::ExistingDirectory);
+    app.add_option("--restore", made.restore_from,
+                   "Start a new cluster from this backup. Give it to all peers, with empty directories")
+        ->check(CLI::ExistingFile);
     using phoenix::replication::copied_data;
     bind_choice(
         app, "--copied-data", made.on_copy,

@@ -63,8 +63,9 @@ struct peer_options {
     std::chrono::seconds repair_interval{30};
     bool repairs_by_tree_only = false;
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
-    std::string data;    ///< the directory for the keys; empty to keep them only in memory
-    std::string backups; ///< the directory for backups; empty for that of the keys
+    std::string data;         ///< the directory for the keys; empty to keep them only in memory
+    std::string backups;      ///< the directory for backups; empty for that of the keys
+    std::string restore_from; ///< the path of a backup; empty for none
     phoenix::replication::copied_data on_copy = phoenix::replication::copied_data::refuse;
     phoenix::replication::durability durability = phoenix::replication::durability::interval;
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;

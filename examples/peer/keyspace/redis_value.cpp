@@ -359,73 +359,12 @@ std::vector<redis_value> redis_value::decompose() const {
 }
 
 bool redis_value::is_large(crdt::slice_purpose purpose) const {
-    if (purpose == crdt::slice_purpose::backup && visible() == type::string) {
-        return false;
-    }
     const std::size_t counters =
         purpose == crdt::slice_purpose::transfer ? fields_counted_.all().size() : fields_counted_.present();
     return content_.is_large(purpose) || counters > crdt::unsliced_entries_max;
 }
 
-redis_value redis_value::slice_for_backup(crdt::slice_cursor& cursor) const {
-    // The values of cursor.part. A few counters wait for the last slice, so that they are from the same moment as all
-    // else. Many counters come first, and again with their registers.
-    constexpr std::size_t counters = 0;
-    constexpr std::size_t content_after_counters = 1;
-    constexpr std::size_t content_alone = 2;
-    if (cursor.part == counters && cursor.key.empty() &&
-        fields_counted_.all().size() <= crdt::unsliced_entries_max) {
-        cursor.part = content_alone;
-    }
-    redis_value part;
-    std::vector<std::string> names;
-    const auto add_names = [&names](const field_counters& some) {
-        for (const auto& each : some.all()) {
-            names.push_back(each.first);
-        }
-    };
-    const std::uint64_t sums_before = cursor.scan_position;
-    if (cursor.part == counters) {
-        add_names(fields_counted_.slice(cursor));
-        if (cursor.is_done) {
-            cursor.next_part();
-        }
-    } else {
-        part.content_ = content_.slice(cursor);
-        if (cursor.part == content_after_counters) {
-            for (const auto& [name, text] : part.content_.at(&slots::hash)) {
-                names.emplace_back(name);
-            }
-        } else if (cursor.is_done) {
-            add_names(fields_counted_);
-        }
-    }
-    // A restore sees one part at a time, so it could not add a counter to its register. The sum therefore goes into the
-    // slice as one more write, by a replica that does not exist, and with a time that wins over all real ones.
-    const crdt::replica_id nobody{crdt::node_id(std::numeric_limits<std::int64_t>::max()), 1};
-    const crdt::timestamp latest{std::numeric_limits<std::int64_t>::max()};
-    part.start_above({.dots = sums_before});
-    cursor.scan_position = sums_before + names.size();
-    redis_value unused;
-    part.edit(nobody, unused, [&](editor& value) {
-        scalar::digits room;
-        for (const std::string& name : names) {
-            if (scalar(nullptr, fields_counted_.find(name)).exists()) {
-                value.set_field(name, field(name).text(room), latest);
-            }
-        }
-    });
-    if (cursor.is_done) {
-        part.counted_ = counted_;
-        part.deadlines_ = deadlines_;
-    }
-    return part;
-}
-
 redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
-    if (cursor.purpose == crdt::slice_purpose::backup) {
-        return slice_for_backup(cursor);
-    }
     redis_value part;
     if (cursor.part == 0) {
         // Counters come first: the write that has reset one is then among the later slices.

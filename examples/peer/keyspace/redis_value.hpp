@@ -236,7 +236,6 @@ private:
     /// not replaced, or if it marks a current string as covered (deadlines.hpp).
     [[nodiscard]] bool needs_deadlines_of(const crdt::replica_id& replica) const;
     [[nodiscard]] bool has_hash() const noexcept;
-    [[nodiscard]] redis_value slice_for_backup(crdt::slice_cursor& cursor) const;
     [[nodiscard]] unix_milliseconds latest_deadline() const;
 
     // As in redis_slots, members that every command reads are adjacent.
@@ -349,9 +348,3 @@ void add_redis_value(phoenix::replication::type_registry& types,
                      phoenix::replication::durability kept = phoenix::replication::durability::interval);
 
 } // namespace resp
-
-/// backup/restorers.cpp writes the parts.
-template <>
-struct phoenix::replication::restore_traits<resp::redis_value> {
-    static constexpr bool has_parts = true;
-};

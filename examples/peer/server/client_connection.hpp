@@ -186,7 +186,7 @@ private:
     reply_writer reply_;
     /// Null until the client uses a consensus key.
     std::unique_ptr<raft_connection> raft_;
-    /// Null unless the client is fetching or sending a backup.
+    /// Null unless the client is fetching a backup.
     std::unique_ptr<staged_backup> backup_;
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;

@@ -1,4 +1,4 @@
-// phoenix-admin backup, verify and restore. The first and the last work through PHOENIX.BACKUP.
+// phoenix-admin backup, which works through PHOENIX.BACKUP, and phoenix-admin verify.
 #include <phoenix/replication/backup.hpp>
 
 #include <phoenix/net/loop.hpp>
@@ -6,7 +6,6 @@
 #include <phoenix/net/when_any.hpp>
 
 #include "commands.hpp"
-#include <peer/backup/backup_command.hpp>
 #include <peer/protocol/scope_guard.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <tools/resp_client/client.hpp>
@@ -30,7 +29,6 @@
 #include <utility>
 #include <vector>
 
-#include <fcntl.h>
 #include <unistd.h>
 
 namespace admin {
@@ -43,28 +41,17 @@ struct backup_arguments {
     resp_client::login_options login;
     std::string path;
     std::string address;
-    std::string prefix;
     bool overwrites = false;
     bool allows_partial = false;
 
     [[nodiscard]] bool uses_pipe() const noexcept { return path == "-"; }
 };
 
-[[nodiscard]] std::shared_ptr<backup_arguments> add_backup_arguments(CLI::App& command,
-                                                                     const std::string& stream) {
-    auto options = std::make_shared<backup_arguments>();
-    command.add_option("FILE", options->path, "The backup, on this machine, or - for " + stream)->required();
-    command.add_option("ADDRESS", options->address, "The HOST:PORT at which any peer serves clients")
-        ->required();
-    resp_client::add_login_flags(command, options->login);
-    return options;
-}
-
 // --- The peer. A transfer has one connection, since the next one might reach another peer.
 
 constexpr std::chrono::seconds backup_login_timeout{30};
 constexpr std::chrono::seconds backup_chunk_timeout = std::chrono::minutes(5);
-/// The time for which a peer may save or restore.
+/// The time for which a peer may save.
 constexpr std::chrono::seconds backup_work_timeout = std::chrono::hours(24);
 
 /// Awaits an exchange with the peer. All errors begin with its address.
@@ -94,10 +81,7 @@ struct backup_peer {
     resp_client::connection link;
 };
 
-using backup_procedure = net::task<exit_code> (*)(backup_peer& peer, const backup_arguments& options);
-
-[[nodiscard]] net::task<exit_code> run_with_peer(backup_procedure procedure,
-                                                 const backup_arguments& options) {
+[[nodiscard]] net::task<backup_peer> connect_to_peer(const backup_arguments& options) {
     // The error does not quote the word, which may be a misplaced password.
     if (!resp_client::is_address(options.address)) {
         throw std::runtime_error("ADDRESS: expected HOST:PORT, [IPV6]:PORT or unix:PATH");
@@ -106,8 +90,7 @@ using backup_procedure = net::task<exit_code> (*)(backup_peer& peer, const backu
     net::task<resp_client::connection> connecting = login.connect(options.address);
     resp_client::connection link =
         co_await await_peer(options.address, std::move(connecting), backup_login_timeout);
-    backup_peer peer{options.address, std::move(link)};
-    co_return co_await procedure(peer, options);
+    co_return backup_peer{options.address, std::move(link)};
 }
 
 // --- Local files. They may be pipes, which net::file does not support. The loop has no other work, so it may block.
@@ -125,21 +108,6 @@ void write_chunk(int descriptor, std::string_view chunk, const std::string& name
             throw_local_error("writing ", name);
         }
     }
-}
-
-/// Returns fewer than resp::backup_chunk_bytes only at the end of the input.
-[[nodiscard]] std::string read_chunk(int descriptor, const std::string& name) {
-    std::string chunk(resp::backup_chunk_bytes, '\0');
-    for (std::size_t filled = 0; filled < chunk.size();) {
-        if (const ssize_t found = ::read(descriptor, &chunk[filled], chunk.size() - filled); found > 0) {
-            filled += static_cast<std::size_t>(found);
-        } else if (found == 0) {
-            chunk.resize(filled);
-        } else if (errno != EINTR) {
-            throw_local_error("reading ", name);
-        }
-    }
-    return chunk;
 }
 
 void expect_replaceable(const backup_arguments& options) {
@@ -162,12 +130,12 @@ void expect_replaceable(const backup_arguments& options) {
 /// Lets the peer save a backup, writes it to `descriptor`, and syncs that. Returns the peer's description.
 [[nodiscard]] net::task<resp_client::reply> download_backup(backup_peer& peer, bool allows_partial,
                                                             int descriptor, std::string name) {
-    std::vector<std::string> step{"SAVE", "BEGIN"};
+    std::vector<std::string> step{"BEGIN"};
     if (allows_partial) {
         step.emplace_back("PARTIAL");
     }
     resp_client::reply saved = co_await peer.ask(step, backup_work_timeout);
-    step = {"SAVE", "READ"};
+    step = {"READ"};
     std::uint64_t bytes = 0;
     for (;;) {
         const resp_client::reply chunk = co_await peer.ask(step, backup_chunk_timeout);
@@ -211,7 +179,8 @@ void expect_replaceable(const backup_arguments& options) {
     co_return saved;
 }
 
-[[nodiscard]] net::task<exit_code> fetch_backup(backup_peer& peer, const backup_arguments& options) {
+[[nodiscard]] net::task<exit_code> fetch_backup(const backup_arguments& options) {
+    backup_peer peer = co_await connect_to_peer(options);
     const std::string name = options.uses_pipe() ? "standard output" : options.path;
     resp_client::reply saved;
     if (options.uses_pipe()) {
@@ -222,7 +191,7 @@ void expect_replaceable(const backup_arguments& options) {
     } else {
         saved = co_await download_to_file(peer, options);
     }
-    const std::vector<std::string> confirmation{"SAVE", "END"};
+    const std::vector<std::string> confirmation{"END"};
     try {
         [[maybe_unused]] const resp_client::reply ended =
             co_await peer.ask(confirmation, backup_chunk_timeout);
@@ -240,37 +209,6 @@ void expect_replaceable(const backup_arguments& options) {
     co_return saved["omitted"].elements.empty() ? succeeded : found_problem;
 }
 
-[[nodiscard]] net::task<exit_code> send_backup(backup_peer& peer, const backup_arguments& options) {
-    const std::string name = options.uses_pipe() ? "standard input" : options.path;
-    const int descriptor = options.uses_pipe() ? ::dup(STDIN_FILENO) : ::open(options.path.c_str(), O_RDONLY);
-    if (descriptor < 0) {
-        throw_local_error("opening ", name);
-    }
-    const resp::scope_guard at_end([descriptor] { ::close(descriptor); });
-    for (bool has_more = true; has_more;) {
-        const std::vector<std::string> upload{"RESTORE", "WRITE", read_chunk(descriptor, name)};
-        has_more = upload.back().size() == resp::backup_chunk_bytes;
-        [[maybe_unused]] const resp_client::reply written = co_await peer.ask(upload, backup_chunk_timeout);
-    }
-    // The peer verifies the whole file before it writes a key, so an input that ends early changes nothing.
-    std::vector<std::string> step{"RESTORE", "APPLY", "PREFIX", options.prefix};
-    if (options.overwrites) {
-        step.emplace_back("OVERWRITE");
-    }
-    const resp_client::reply done = co_await peer.ask(step, backup_work_timeout);
-    std::cout << done["restored"].text << " restored, " << done["present"].text << " present, "
-              << done["expired"].text << " expired"
-              << (done["expired"].text != "0" ? " (including all consensus keys with a deadline)\n" : "\n");
-    for (const resp_client::reply& each : done["skipped"].elements) {
-        std::cout << "SKIPPED: " << resp_client::printable(each.text) << '\n';
-    }
-    for (const resp_client::reply& each : done["omitted"].elements) {
-        std::cout << "NOT IN THE BACKUP: " << resp_client::printable(each.text) << '\n';
-    }
-    co_return done["skipped"].elements.empty() && done["omitted"].elements.empty() ? succeeded
-                                                                                   : found_problem;
-}
-
 void print_backup_summary(const phoenix::replication::backup_summary& found) {
     using resp_client::printable;
     const auto seconds = static_cast<std::time_t>(found.time / 1'000'000);
@@ -281,9 +219,6 @@ void print_backup_summary(const phoenix::replication::backup_summary& found) {
               << "ordinary objects: " << found.objects << '\n';
     for (const auto& [name, objects] : found.keyspaces) {
         std::cout << "objects in keyspace " << printable(name) << ": " << objects << '\n';
-    }
-    if (found.fields > 0) {
-        std::cout << "fields of agents: " << found.fields << '\n';
     }
     for (const auto& [name, last] : found.groups) {
         std::cout << "Raft group " << printable(name) << ": up to entry " << last << '\n';
@@ -298,7 +233,12 @@ void print_backup_summary(const phoenix::replication::backup_summary& found) {
 action define_backup(CLI::App& command) {
     command.description("Fetch all keys of a running cluster into one file");
     command.footer("Exit status: 0 on success; 1 if --partial has left data out; 2 after an error.");
-    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command, "standard output");
+    const auto options = std::make_shared<backup_arguments>();
+    command.add_option("FILE", options->path, "The backup, on this machine, or - for standard output")
+        ->required();
+    command.add_option("ADDRESS", options->address, "The HOST:PORT at which any peer serves clients")
+        ->required();
+    resp_client::add_login_flags(command, options->login);
     command.add_flag("--overwrite", options->overwrites, "Replace FILE if it exists");
     command.add_flag("--partial", options->allows_partial,
                      "Save whatever can be reached, instead of failing");
@@ -307,11 +247,10 @@ action define_backup(CLI::App& command) {
         if (options->uses_pipe()) {
             // A reader that leaves early then causes an error message.
             (void)std::signal(SIGPIPE, SIG_IGN);
-            return here.run(run_with_peer(&fetch_backup, *options));
+            return here.run(fetch_backup(*options));
         }
         // A signal cancels the task, which removes its unfinished file.
-        const auto first =
-            here.run(net::when_any(net::until_signal(), run_with_peer(&fetch_backup, *options)));
+        const auto first = here.run(net::when_any(net::until_signal(), fetch_backup(*options)));
         if (first.index() == 0) {
             throw std::runtime_error("interrupted by a signal");
         }
@@ -338,19 +277,6 @@ action define_verify(CLI::App& command) {
             return found_problem;
         }
         return succeeded;
-    };
-}
-
-action define_restore(CLI::App& command) {
-    command.description("Write the missing keys of a backup to a running cluster");
-    command.footer(
-        "Exit status: 0 on success; 1 if keys were skipped; 2 after an error. It can be repeated.");
-    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command, "standard input");
-    command.add_option("--prefix", options->prefix, "Restore only the keys that begin with this text");
-    command.add_flag("--overwrite", options->overwrites, "Also replace the keys that exist");
-    return [options] {
-        net::loop here({.log = {.level = net::log_level::off}});
-        return here.run(run_with_peer(&send_backup, *options));
     };
 }
 

@@ -22,7 +22,6 @@ using action = std::function<exit_code()>;
 [[nodiscard]] action define_leave(CLI::App& command);
 [[nodiscard]] action define_may_stop(CLI::App& command);
 [[nodiscard]] action define_raft(CLI::App& command);
-[[nodiscard]] action define_restore(CLI::App& command);
 [[nodiscard]] action define_verify(CLI::App& command);
 
 } // namespace admin

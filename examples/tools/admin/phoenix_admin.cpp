@@ -22,7 +22,7 @@ int main(int argc, char** argv) {
           std::pair("frames", &define_frames), std::pair("health", &define_health),
           std::pair("journal", &define_journal), std::pair("leave", &define_leave),
           std::pair("may-stop", &define_may_stop), std::pair("raft", &define_raft),
-          std::pair("restore", &define_restore), std::pair("verify", &define_verify)}) {
+          std::pair("verify", &define_verify)}) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);

@@ -213,7 +213,7 @@ const peer& choose_survivor(const survey& found) {
     }
     if (best == nullptr) {
         throw refusal("no peer that answers has data for the group. Create a new one, and use "
-                      "`phoenix-admin restore` if there is a backup");
+                      "`phoenix-peer --restore` if there is a backup");
     }
     // A leader that cannot apply an entry hands over if it can. It refuses the recovery unless the others have failed.
     const auto stuck = std::ranges::find_if(

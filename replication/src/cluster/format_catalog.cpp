@@ -184,7 +184,7 @@ std::string format_catalog::admit(codec::data_format row, const std::string& hol
     if (known == rows_.end() || known->second.version != row.version || !declared_.contains(row.name)) {
         return why_unreadable(row, holder);
     }
-    // Only the shape is new. A backup must not finalize an upgrade.
+    // Only the shape is new. A client must not finalize an upgrade.
     row.stage = known->second.stage;
     try {
         merge({&row, 1}, holder);

@@ -70,9 +70,12 @@ public:
     void restore(std::span<const codec::data_format> rows, const std::string& directory);
     void merge(std::span<const codec::data_format> rows, const std::string& peer);
 
-    /// Call this before the node stores data of a backup or a client. Remembers the members in the shape, so that no
+    /// Call this before the node stores data of a client. Remembers the members in the shape, so that no
     /// later release gives their positions another meaning. Returns the reason why the data does not fit; otherwise "".
     [[nodiscard]] std::string admit(codec::data_format row, const std::string& holder);
+
+    /// Returns the reason why this release cannot read the data that `holder` has in this format; otherwise "".
+    [[nodiscard]] std::string why_unreadable(const codec::data_format& row, const std::string& holder) const;
 
     /// Switches all pending upgrades to their latest version.
     void finalize();
@@ -105,8 +108,6 @@ public:
 private:
     using row_map = std::map<std::string, codec::data_format, std::less<>>;
 
-    /// Returns the reason why this release cannot read the data that `holder` has in this format; otherwise "".
-    [[nodiscard]] std::string why_unreadable(const codec::data_format& row, const std::string& holder) const;
     [[nodiscard]] std::vector<codec::data_format> offers_of(const format_declaration& declared) const;
     void use(const format_declaration& declared);
     void join(const codec::data_format& row);

@@ -426,6 +426,15 @@ replication::detail::shard* raw_keyspace::serving_copy(std::uint32_t shard) {
     return replica.serves() ? &replica.copy()->data() : nullptr;
 }
 
+bool raw_keyspace::has_opened_everywhere() const {
+    for (std::uint32_t shard = 0; shard < space_.options().shards; ++shard) {
+        if (!space_.shard(shard).has_opened_everywhere()) {
+            return false;
+        }
+    }
+    return true;
+}
+
 shard_companion* raw_keyspace::visit(std::uint32_t shard, operation_kind kind, const causal_token& seen,
                                      std::uint64_t& incarnation) {
     const detail::shard_replica& replica = space_.shard(shard);

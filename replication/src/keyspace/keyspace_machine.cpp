@@ -467,7 +467,7 @@ std::string keyspace_machine::describe_unserved(std::uint32_t number) const {
 }
 
 std::string keyspace_machine::describe_replicas(std::uint32_t number) const {
-    std::string text;
+    std::string text = shared().is_restoring ? "; this node is restoring a backup" : "";
     const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {
         for (const node_id node : nodes) {
             text += (node == nodes.front() ? label : ", ") + std::to_string(node);

@@ -149,7 +149,7 @@ struct keyspace_service::parts {
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
     /// identity, its phase, whether it was fenced, and `leaving`.
     std::optional<
-        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
+        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step, bool>>
         observed;
 };
 
@@ -239,7 +239,8 @@ void keyspace_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
     const std::tuple condition(list.changes().count() + list.formats().changes(), others_->known_nodes(),
-                               *node_self_, others_->phase(), shared.node.is_fenced(), parts_->leaving);
+                               *node_self_, others_->phase(), shared.node.is_fenced(), parts_->leaving,
+                               shared.node.is_restoring());
     if (parts_->observed == condition) {
         return;
     }
@@ -251,6 +252,7 @@ void keyspace_service::observe_node(net::monotonic_time now) {
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
     shared.is_leaving = parts_->leaving != leaving_step::none;
+    shared.is_restoring = shared.node.is_restoring();
     shared.is_stopping = others_->phase() == codec::node_phase::stopping;
     shared.gives_up_shards =
         shared.is_stopping || shared.node.is_fenced() || parts_->leaving == leaving_step::done;

@@ -73,6 +73,7 @@ struct service_state {
     /// True if the node is stopping, was fenced, or has asked to be taken off the list.
     bool gives_up_shards = false;
     bool is_stopping = false;
+    bool is_restoring = false;
 
     // --- Output, which the next tick passes on.
 

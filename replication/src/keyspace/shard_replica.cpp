@@ -37,7 +37,8 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 // **A copy serves reads and writes if it is open, and its node is responsible for the shard.** Otherwise, the caller is
 // sent elsewhere. A replica is responsible. A former replica stands in while it is counted and sees no open replica, so
 // that a move causes no outage. No node is responsible once it has begun to hand its copy over, or while it stops, is
-// fenced, or has asked for its removal, which is the last step of leaving.
+// fenced, or has asked for its removal, which is the last step of leaving. Nor does a node serve while it restores a
+// backup (node/backup/restoration.hpp).
 //
 // **A copy opens once it has caught up with the copies that it can reach, and has evidence that it lacks no durable
 // write that still exists.** Every copy begins closed, and stays so until the node's ordinary objects have loaded. The
@@ -69,7 +70,19 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 // unless its start is lenient.
 
 bool shard_replica::serves() const noexcept {
-    return stage() == copy_stage::loaded && is_responsible();
+    return stage() == copy_stage::loaded && is_responsible() && !space_.shared.is_restoring;
+}
+
+bool shard_replica::has_opened_everywhere() const noexcept {
+    const auto has_opened = [this](node_id node) {
+        return node == space_.shared.self.node
+                   ? counts_here()
+                   : std::ranges::any_of(peers_, [node](const auto& each) {
+                         return each.second.node == node && each.second.is_loaded_replica();
+                     });
+    };
+    return space_.shared.has_started && space_.awaited.empty() && !replicas_.empty() &&
+           std::ranges::all_of(replicas_, has_opened);
 }
 
 bool shard_replica::is_responsible() const noexcept {

@@ -90,6 +90,9 @@ public:
     /// True if this node accepts requests.
     [[nodiscard]] bool serves() const noexcept;
 
+    /// True if all members agree on the replicas, and each of these has an open copy.
+    [[nodiscard]] bool has_opened_everywhere() const noexcept;
+
     /// Returns a token for everything that a copy of this process has had while it served in that incarnation.
     [[nodiscard]] causal_token token_since(std::uint64_t incarnation) const;
 

@@ -22,6 +22,8 @@ struct shard_settings {
     /// Null if the node has no directory.
     shard_log* log = nullptr;
     std::function<bool()> is_fenced = {};
+    /// True while the node restores a backup, and so serves no shard.
+    std::function<bool()> is_restoring = {};
     std::function<bool()> has_unsent_frames = {};
     /// Must be called when protocol::bulk_window() has grown.
     std::function<void()> update_windows = {};

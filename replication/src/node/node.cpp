@@ -8,7 +8,6 @@
 
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
-#include "node/backup/kv_restorer.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 #include "raft/kv/kv_machine.hpp"
@@ -88,6 +87,8 @@ void node_options::validate() const {
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
+    // A lenient node would restore the backup alone, and then revive removed data in its running cluster.
+    expect(restore_from.empty() || !life.starts_leniently, "restore_from", "empty for a lenient start");
     detail::validate_memory_max(memory_max);
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
     expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
@@ -146,7 +147,6 @@ raft::kv node::open_kv(const std::string& name) {
     if (!services_->maps.contains(name)) {
         const auto machine = std::make_shared<raft::kv_machine>();
         services_->maps.try_emplace(name, open_group(name, machine), machine);
-        services_->backups.group_restorers[name] = detail::kv_restorer(services_->maps.at(name), machine);
     }
     return services_->maps.at(name);
 }
@@ -156,11 +156,11 @@ net::task<> node::run() {
 }
 
 bool node::is_loading() const noexcept {
-    return impl_->data().is_loading();
+    return impl_->is_loading();
 }
 
 net::task<> node::caught_up() {
-    return impl_->data().caught_up();
+    return impl_->caught_up();
 }
 
 std::uint64_t node::cluster_time() const {

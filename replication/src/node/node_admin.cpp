@@ -80,7 +80,7 @@ net::task<result<transfer_status>> node_admin::request_full_sync(node_id peer) {
 }
 
 std::string node_admin::loading_obstacle() const {
-    return node_.impl_->data().loading_obstacle();
+    return node_.impl_->describe_loading();
 }
 
 bool node_admin::is_banned() const noexcept {

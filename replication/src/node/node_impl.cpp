@@ -98,9 +98,10 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, shard_work_, *this, log_.get()},
              first_identity(owner, options), shard_options_of(options)),
-      placed_(
-          {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.keyspaces.log_bytes_max},
-          shard_options_of(options)),
+      placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(),
+               options.tuning.keyspaces.log_bytes_max, std::bind_front(&restoration::may_open, &restore_)},
+              shard_options_of(options)),
+      restore_({owner, shard_, placed_, backups_, list_.formats(), log_.get(), work_}, options),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
       detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
@@ -216,6 +217,12 @@ net::task<> node_impl::run() {
     is_running_ = true;
     if (shard_.has_disk()) {
         co_await net::shielded(recover(), stop_requested_);
+    } else if (restore_.needs_files()) {
+        co_await net::shielded(prepare_restore(), stop_requested_);
+    }
+    // The writers in a backup must count as ended, even if they had this node's id and a faster clock.
+    if (const std::uint64_t highest = restore_.begin(); highest >= self().incarnation) {
+        overtake(highest);
     }
     // The data of a separated directory belongs to a new cluster, in which an earlier ban means nothing.
     if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
@@ -240,6 +247,7 @@ void node_impl::close() noexcept {
     if (parts_.rooms != nullptr) {
         parts_.rooms->close();
     }
+    restore_.stop();
     shard_.close();
     is_running_ = false;
 }
@@ -253,7 +261,12 @@ net::task<> node_impl::interrupt_recovery() {
     net::throw_error(net::errc::canceled, "reading the node's directory");
 }
 
+net::task<> node_impl::prepare_restore() {
+    co_await net::when_any(restore_.prepare(), interrupt_recovery());
+}
+
 net::task<> node_impl::read_directory() {
+    co_await restore_.prepare();
     co_await stamp_.check();
     if (stamp_.separated()) {
         log_->accept_any_cluster();
@@ -305,7 +318,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->rpc_.service()->run());
     children.spawn(self->mesh_.run());
     children.spawn(self->upgrades_.run());
+    children.spawn(self->restore_.run());
     co_await self->stop_requested_.wait();
+    self->restore_.stop();
     self->shard_.begin_stop();
     if (self->while_stopping_) {
         children.spawn(self->while_stopping_());
@@ -330,6 +345,17 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     if (self->log_) {
         co_await self->log_->finish();
     }
+}
+
+net::task<> node_impl::caught_up() {
+    co_await restore_.until_complete();
+    co_await shard_.caught_up();
+}
+
+std::string node_impl::describe_loading() const {
+    const std::string own = shard_.loading_obstacle();
+    const std::string restoring = restore_.obstacle();
+    return restoring.empty() || own.empty() ? restoring + own : restoring + "; " + own;
 }
 
 net::task<result<>> node_impl::until_durable() {
@@ -599,6 +625,7 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
+    restore_.admit(added.peer());
     exchange_bans(added.peer());
     const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
     protocols_.link_up(loop_.now(), added, waits);
@@ -770,6 +797,7 @@ codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) 
                   (is_established() ? admission_terms::is_established : 0) |
                   (seeks_cluster ? admission_terms::seeks_cluster : 0);
     terms.flags |= terms.receiver_ban != 0 ? admission_terms::has_receiver_ban : 0;
+    restore_.describe(terms);
     if (admits_restrictive_nodes_) {
         return terms;
     }
@@ -1041,6 +1069,10 @@ node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.memory = memory_;
     shard_.add_status(now);
+    if (restore_.is_pending() && !shard_.is_stopping()) {
+        now.phase = codec::node_phase::loading;
+        now.loading_obstacle = describe_loading();
+    }
     if (log_) {
         now.memory.journal.used = log_->backlog_bytes();
         now.durability = log_->status();
@@ -1081,6 +1113,7 @@ shard_settings node_impl::shard_settings_of(const node_options& options) {
             .placed = &placed_,
             .log = log_.get(),
             .is_fenced = std::bind_front(&node_impl::is_fenced, this),
+            .is_restoring = [this] { return restore_.is_pending(); },
             .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
             .update_windows = [this] { protocols_.update_windows(); },
             .spawn = std::bind_front(&node_impl::spawn, this)};

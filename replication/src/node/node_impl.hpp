@@ -15,6 +15,7 @@
 #include "cluster/identity_watch.hpp"
 #include "cluster/member_source.hpp"
 #include "keyspace/shard_settings.hpp"
+#include "node/backup/restoration.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
 #include "node/optional_parts.hpp"
@@ -88,6 +89,16 @@ public:
 
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
+    /// Like those of shard, but a node is also loading until its restore is complete.
+    [[nodiscard]] bool is_loading() const noexcept { return shard_.is_loading() || restore_.is_pending(); }
+
+    [[nodiscard]] net::task<> caught_up();
+    [[nodiscard]] std::string describe_loading() const;
+
+    [[nodiscard]] backup_catalog& backups() noexcept { return backups_; }
+
+    [[nodiscard]] restoration& restore() noexcept { return restore_; }
+
     [[nodiscard]] directory_stamp& stamp() noexcept { return stamp_; }
 
     /// Sets the function that gets separation::former_disk before the first tick, if the directory was ever separated.
@@ -138,6 +149,7 @@ private:
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
     [[nodiscard]] net::task<> read_directory();
+    [[nodiscard]] net::task<> prepare_restore();
     /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
     [[nodiscard]] net::task<> interrupt_recovery();
     /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
@@ -262,7 +274,7 @@ private:
 
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override {
-        return shard_.is_current() && !is_non_member_;
+        return shard_.is_current() && !is_non_member_ && !restore_.is_pending();
     }
 
     [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
@@ -284,6 +296,8 @@ private:
     [[nodiscard]] std::string unheard_peers() const override;
     [[nodiscard]] bool expects_peers() const override;
     [[nodiscard]] std::string loading_obstacle() const override;
+
+    [[nodiscard]] bool may_open() override { return restore_.may_open(shard_); }
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override { return protocols_.has_unsent(); }
 
@@ -316,6 +330,8 @@ private:
     rpc rpc_;
     shard shard_;
     placed_shards placed_;
+    backup_catalog backups_;
+    restoration restore_;
     const shard_settings shard_defaults_;
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;

@@ -65,8 +65,8 @@ void service_host::attach(node_impl& core) {
     groups_.on_log_bytes(
         std::bind_front(&memory_census::set_auxiliary, &core.data().census(), &auxiliary_memory::raft_logs));
     add(groups_);
-    backups.census = &core.data().census();
-    add(backups.lock);
+    core.backups().skipped_groups.emplace(list_keeper::group_name);
+    core.restore().attach(groups_);
     keep(serve_health(core, *this));
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {

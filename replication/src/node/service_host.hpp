@@ -9,7 +9,6 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
-#include "node/backup/backup_catalog.hpp"
 #include "raft/group/raft_service.hpp"
 
 #include <functional>
@@ -50,6 +49,8 @@ public:
     /// See node_admin::set_memory_max().
     void set_memory_max(std::size_t bytes);
 
+    [[nodiscard]] node_impl& core() noexcept { return *core_; }
+
     [[nodiscard]] raft::raft_service& groups() noexcept { return groups_; }
 
     [[nodiscard]] member_service* members() noexcept { return members_ ? &*members_ : nullptr; }
@@ -63,7 +64,6 @@ public:
         visit_shards;
     /// The results of node::open_kv().
     std::map<std::string, raft::kv> maps;
-    backup_catalog backups;
 
 private:
     [[nodiscard]] static net::task<> run_services(net::scope& children, service_host* host);

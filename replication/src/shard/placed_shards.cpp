@@ -49,6 +49,10 @@ void placed_shard::set_host(shard_host* host) {
     host_ = host;
 }
 
+bool placed_shard::may_open() {
+    return owner_.node_.may_open(data);
+}
+
 void placed_shard::overtake(std::uint64_t highest) {
     if (host_ != nullptr) {
         return host_->overtake(highest);

@@ -10,6 +10,7 @@
 #include "cluster/holder_record.hpp"
 #include "shard/shard.hpp"
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -51,6 +52,8 @@ private:
 
     [[nodiscard]] bool may_finish_loading() override { return host_->may_finish_loading(); }
 
+    [[nodiscard]] bool may_open() override;
+
     [[nodiscard]] bool has_unsent_frames() const noexcept override {
         return host_ != nullptr && host_->has_unsent_frames();
     }
@@ -81,6 +84,8 @@ public:
         shard_log* log;
         /// See keyspace_tuning::log_bytes_max.
         std::size_t log_bytes_max;
+        /// See shard_host::may_open().
+        std::function<bool(shard&)> may_open;
     };
 
     /// `options` are those of the ordinary objects.

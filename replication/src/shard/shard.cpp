@@ -26,7 +26,7 @@ constexpr std::size_t unsynced_share_min = 32UL * 1024;
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work),
-      own_work_(given.own_work), host_(given.host), name_(options.name),
+      own_work_(given.own_work), host_(given.host), id_(options.id), name_(options.name),
       objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
       repair_(loop_, objects_, delta_.acks(), given.calls, options.repair, options.delta.frames,
               options.repair_key, options.client_bytes_max / 2),
@@ -34,7 +34,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       life_(delta_.acks(), options.life),
       gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,
            [this] {
-               return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot());
+               return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()) || is_collection_paused();
            }},
           options.gc),
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
@@ -216,6 +216,19 @@ net::monotonic_time shard::hurry_times() {
     return net::later(loop_.now(), pause);
 }
 
+void shard::pause_collection(node_id caller, net::monotonic_time until) {
+    collection_pauses_[caller] = until;
+    if (std::erase_if(collection_pauses_, [this](const auto& each) { return each.second <= loop_.now(); }) >
+        0) {
+        work_.set();
+    }
+}
+
+bool shard::is_collection_paused() const noexcept {
+    return std::ranges::any_of(collection_pauses_,
+                               [this](const auto& each) { return each.second > loop_.now(); });
+}
+
 // --- Loading and stopping.
 
 net::task<> shard::caught_up() {
@@ -275,7 +288,8 @@ void shard::advance_life() {
     const std::string unheard = life_.has_data()  ? ""
                                 : needs_open_peer ? "a peer that it is in conflict with"
                                                   : host_.unheard_peers();
-    if (life_.advance(loop_.now(), host_.expected_peers(), needs_open_peer, unheard)) {
+    if (life_.advance(loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
+                      [this] { return host_.may_open(); })) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
     }

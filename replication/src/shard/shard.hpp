@@ -29,6 +29,7 @@
 #include "transport/rpc_service.hpp"
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -77,6 +78,10 @@ public:
 
     /// While this is false, the shard keeps loading. It then asks its peers anew which batches they have.
     [[nodiscard]] virtual bool may_finish_loading() { return true; }
+
+    /// Called whenever the shard has caught up with its peers, and is about to open. While this is false, it keeps
+    /// loading. The host must cause a tick when that changes.
+    [[nodiscard]] virtual bool may_open() { return true; }
 
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
@@ -141,6 +146,9 @@ public:
 
     /// See ack_exchange::hurry_times(). Returns the time for the next call, or net::no_deadline if that has failed.
     [[nodiscard]] net::monotonic_time hurry_times();
+
+    /// Keeps all garbage until this time, which replaces the earlier one of the same node.
+    void pause_collection(node_id caller, net::monotonic_time until);
 
     // --- Loading and stopping.
 
@@ -233,6 +241,8 @@ public:
 
     // --- The parts.
 
+    [[nodiscard]] const shard_id& id() const noexcept { return id_; }
+
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
@@ -287,6 +297,7 @@ private:
     /// A node has many placed shards, which load and stop routinely. So for these, the level `info` becomes `debug`.
     void log(net::log_level level, std::string_view key, const std::string& text,
              std::initializer_list<net::log_field> fields) const;
+    [[nodiscard]] bool is_collection_paused() const noexcept;
     void freeze() noexcept;
     void advance_life();
     /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
@@ -310,7 +321,10 @@ private:
     net::event& work_;
     net::event& own_work_;
     shard_host& host_;
+    const shard_id id_;
     const std::string name_;
+    /// See pause_collection().
+    std::map<node_id, net::monotonic_time> collection_pauses_;
     object_store objects_;
     replicator delta_;
     shard_clock time_{objects_, delta_.acks(), clocks_};

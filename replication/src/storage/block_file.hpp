@@ -77,6 +77,9 @@ public:
     /// call. Throws like decompress_block(), and the errors of net::file.
     [[nodiscard]] net::task<std::span<const std::byte>> next();
 
+    /// Returns the offset after the last item.
+    [[nodiscard]] std::uint64_t position() const noexcept { return position_; }
+
     /// Returns false if next() has met damage, or an early end of the file.
     [[nodiscard]] bool is_intact() const noexcept { return is_intact_; }
 

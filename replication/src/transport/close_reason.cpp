@@ -48,6 +48,8 @@ std::string to_string(close_reason reason) {
         return "removed for good";
     case close_reason::unequal_limits:
         return "unequal limits";
+    case close_reason::other_backup:
+        return "not from the same backup";
     }
     return "unknown reason";
 }

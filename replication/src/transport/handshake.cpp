@@ -215,6 +215,8 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.first_incarnation = theirs.terms.first_incarnation;
     peer_.receiver_ban =
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
+    peer_.backup = theirs.terms.backup;
+    peer_.is_restoring = theirs.terms.has(codec::admission_terms::is_restoring);
     peer_.window_bytes = theirs.window_bytes;
     peer_.compressions = theirs.compressions;
     peer_.compression_window_bytes = theirs.compression_window_bytes;

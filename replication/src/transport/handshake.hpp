@@ -98,6 +98,8 @@ struct session_peer {
     /// As in the peer's codec::admission_terms.
     std::uint64_t first_incarnation = 0;
     std::uint64_t receiver_ban = 0;
+    std::uint64_t backup = 0;
+    bool is_restoring = false;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };

@@ -293,13 +293,6 @@ public:
 
         void append(Entry entry) { this->delta().join(this->state().append(this->here(), std::move(entry))); }
 
-        /// Appends the entries of another log, with their unknown members.
-        void append_all(const append_log& other) {
-            for (const auto& each : other.entries_) {
-                this->delta().join(this->state().append_slot(this->here(), each.second));
-            }
-        }
-
         void trim(std::size_t kept) { this->delta().join(this->state().trim(kept)); }
 
         void trim(const log_cursor& seen) { this->delta().join(this->state().trim(seen)); }
@@ -389,10 +382,7 @@ public:
         chains_.keep_only(writers);
     }
 
-    [[nodiscard]] bool is_large(slice_purpose purpose) const {
-        return size() > unsliced_entries_max ||
-               (purpose == slice_purpose::backup && heap_bytes({}) > unsliced_bytes_max);
-    }
+    [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const { return size() > unsliced_entries_max; }
 
     [[nodiscard]] append_log slice(slice_cursor& cursor) const {
         append_log part;

@@ -120,13 +120,6 @@ public:
         });
     }
 
-    template <class Visitor>
-    void for_each_related_dot(const composite_store& part, Visitor& visit) const {
-        over([&](const auto&... each) {
-            (..., detail::for_each_related_dot(fields_.*each.member, part.fields_.*each.member, visit));
-        });
-    }
-
     /// See causal::join_register().
     template <class Form, class Store>
     [[nodiscard]] bool join_register(Form& delta, causal_context& context, Store Fields::* member) {

@@ -163,16 +163,9 @@ constexpr void require_delta_crdt() {
 /// change. The probability is below 2^-30. These types also have `digest(seed)`. Use a new random seed for each digest,
 /// so that the next delta contains the missed change.
 ///
-/// Bytes needed to synchronize by digest after one replica changed 1 / 10 / 1,000 entries (`scripts/bench crdt`):
-///
-///                                    whole state   digest   delta, entries overwritten   delta, entries removed
-///     or_map, 10,000 texts               367,000      519         202 / 1,459 / 48,000      161 / 1,078 / 9,800
-///     or_set, 100,000 numbers          1,370,000    1,131         354 / 1,743 / 55,000     336 / 1,605 / 42,000
-///     lww_map, 100,000 texts           4,780,000    5,380         51 / 539 / 3,490,000     37 / 399 / 3,470,000
-///
-/// All causal types and sequences have digests like those of or_set and or_map (detail/causal_digest.hpp). The digests
-/// of grow_set and two_phase_set are like those of lww_map (entry_hashes.hpp). The digests of counters and of min and
-/// max registers are copies of the state. The digest of an operation_log lists the dots of all operations in the log.
+/// All causal types and sequences share one kind of digest (detail/causal_digest.hpp). lww_map, grow_set and
+/// two_phase_set share another (entry_hashes.hpp). The digests of counters and of min and max registers are copies of
+/// the state. The digest of an operation_log lists the dots of all operations in the log.
 template <class T>
 concept decomposable = delta_crdt<T> && requires(const T& value) {
     typename T::digest_type;

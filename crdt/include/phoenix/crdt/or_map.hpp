@@ -122,14 +122,6 @@ public:
                            [&](const auto& each) { return each.store.needs_fold(pass); });
     }
 
-    /// See detail/store_members.hpp.
-    template <class Visitor>
-    void for_each_related_dot(const or_map_store& part, Visitor& visit) const {
-        for (const auto& each : part.inner_) {
-            detail::for_each_related_dot(store_of(each.key), each.store, visit);
-        }
-    }
-
     /// See detail/store_diff.hpp.
     using diff_type = typename detail::diff_of_map<Key, diff<Child>>::type;
 

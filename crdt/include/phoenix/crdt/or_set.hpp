@@ -63,10 +63,6 @@ public:
         return this->inner_.contains(element);
     }
 
-    /// See detail/store_members.hpp.
-    template <class Visitor>
-    void for_each_related_dot(const or_set_store& /*part*/, Visitor& /*visit*/) const noexcept {}
-
     /// Prefetches the entries of the first 16 elements, to speed up the lookups and changes that follow.
     void prefetch(std::span<const std::string_view> elements) const
         requires std::same_as<detail::sought<Element>, std::string_view>

@@ -111,14 +111,6 @@ public:
     /// Returns the join of all writes that were not removed. Valid until the state changes.
     [[nodiscard]] const Lattice& value() const noexcept { return value_; }
 
-    /// Calls visit(delta) for each write that is kept, in unspecified order.
-    template <class Visitor>
-    void for_each_write(Visitor&& visit) const {
-        for (const auto& each : this->inner_) {
-            visit(delta_of(each.key));
-        }
-    }
-
     void explain(explanation& facts, const causal_context& context) const {
         if constexpr (explainable<Lattice>) {
             value_.explain(facts);
@@ -416,12 +408,6 @@ public:
 
     /// Returns the join of all writes that were not removed. Valid until the state changes.
     [[nodiscard]] const Lattice& value() const noexcept { return this->store().value(); }
-
-    /// See resettable_store.
-    template <class Visitor>
-    void for_each_write(Visitor&& visit) const {
-        this->store().for_each_write(visit);
-    }
 };
 
 } // namespace phoenix::crdt

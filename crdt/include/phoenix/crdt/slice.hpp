@@ -18,8 +18,6 @@ namespace phoenix::crdt {
 
 /// A built-in collection is large if it has more entries than this.
 inline constexpr std::size_t unsliced_entries_max = 4096;
-/// For a backup, it is also large if it takes more memory than this, in bytes.
-inline constexpr std::size_t unsliced_bytes_max = 256UL * 1024;
 
 enum class slice_purpose : std::uint8_t {
     /// Each slice is a delta, and contains nothing that the state lacks. The join of all slices contains the state as it
@@ -34,11 +32,6 @@ enum class slice_purpose : std::uint8_t {
     /// A single slice, which has the same effect as the whole state when passed as `stable` to collect() and retire()
     /// (gc.hpp). It is never joined.
     collect,
-    /// Like `transfer`, but a restore writes the content of each slice anew, without holding the others. So a slice has
-    /// all of each value that it touches, such as the concurrent writes to one key of a map, and a later slice replaces
-    /// that value. The last slice also has the removals of all data that the others have and the state has lost.
-    /// A node asks for this purpose only if the type's restore_traits have `has_parts`.
-    backup,
 };
 
 /// The position of one pass over a state. It holds no references into the state.

@@ -84,9 +84,6 @@ struct client_access {
                        client_check check);
     static void offer(node& member, const std::string& name, client_field field);
     [[nodiscard]] static service_host& services(node& member) noexcept;
-    [[nodiscard]] static change_feed& changes(node& member) noexcept;
-    [[nodiscard]] static format_catalog& formats(node& member) noexcept;
-    [[nodiscard]] static const member_list& members(node& member) noexcept;
 };
 
 /// Replaces the timestamps of an operation, also within variants and the updates of maps.

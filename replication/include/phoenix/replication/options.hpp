@@ -372,6 +372,15 @@ struct node_options {
     std::string directory = {};
     /// Applies to the first start on a copy of `directory`, and has no effect otherwise.
     copied_data on_copy = copied_data::refuse;
+    /// The path of a backup (backup.hpp) from which a new cluster is to start; empty for none. Give the same backup to
+    /// all of its first nodes, whose number may differ from that of the old cluster. They are loading until all data is
+    /// there, so open the saved keyspaces and bootstrap the saved groups without waiting for node::caught_up(). After
+    /// an interruption, start them in the same way again. Remove the option once the restore is complete.
+    ///
+    /// node::run() throws like verify_backup(); errc::unknown_type or errc::schema_mismatch unless the program has the
+    /// saved types and tiers; and errc::invalid_options if the directory has other data, or if `shared_settings` or the
+    /// number of a keyspace's shards differ from those of the backup.
+    std::string restore_from = {};
     /// The algorithm for new snapshots of objects and of Raft groups; nodes may differ in it. Every build can read
     /// zlib. The others take less time, but only a build that has them can open the directory.
     codec::compression snapshot_compression = codec::compression::zlib;

@@ -41,23 +41,6 @@
 
 namespace phoenix::replication {
 
-/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
-/// removal would cancel a join with the saved state. Specialize it in a header that every user of the type
-/// includes:
-///
-///   template <>
-///   struct phoenix::replication::restore_traits<cart> {
-///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
-///       static void write(auto editor, const cart& saved) { ... }
-///   };
-///
-/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
-///
-/// A type with deadlines and with the slices of crdt::slice_purpose::backup can add `static constexpr bool has_parts =
-/// true`. A large state is then saved in these slices, and write() adds each to the content of the earlier ones.
-template <class T>
-struct restore_traits {};
-
 // --- Numeric ids of types, as sent on the wire.
 
 /// Returns the hash of a name and a version, by which a `welcome` states the version of each named type.
@@ -96,9 +79,6 @@ public:
         bool keeps_rights;
         bool is_expirable;
         bool keeps_tombstones;
-        bool is_removable;
-        bool is_restorable;
-        bool is_restore_idempotent;
     };
 
     object_type(std::string name, std::uint32_t version, durability kept, const traits& of, std::string shape,
@@ -133,13 +113,6 @@ public:
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
-
-    [[nodiscard]] bool is_removable() const noexcept { return traits_.is_removable; }
-
-    /// See restore_traits.
-    [[nodiscard]] bool is_restorable() const noexcept { return traits_.is_restorable; }
-
-    [[nodiscard]] bool is_restore_idempotent() const noexcept { return traits_.is_restore_idempotent; }
 
     /// The type's number on the wire: see type_id().
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -341,7 +314,6 @@ private:
                 std::unique_ptr<const type_conversion> conversion) {
         using state = stored_type<T>;
         using content = typename described<T>::type;
-        using part = typename detail::restored_part<state>::type;
         const object_type::traits traits{object_type::tag_of<state>(),
                                          sizeof(typed_object<state>),
                                          plain_codec_of<state>(),
@@ -349,10 +321,7 @@ private:
                                          crdt::foldable<state>,
                                          crdt::keeps_rights<state>,
                                          expirable<state>,
-                                         crdt::keeps_tombstones<state>,
-                                         crdt::removable<state>,
-                                         restorable<part>,
-                                         detail::is_restore_idempotent<part>()};
+                                         crdt::keeps_tombstones<state>};
         insert(std::unique_ptr<const object_type>(new type_of<state>(
             std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
     }

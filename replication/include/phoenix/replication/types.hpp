@@ -193,8 +193,6 @@ public:
         void clear() { editor_.clear(); }
 
     private:
-        friend restore_traits<value>;
-
         typename content::editor editor_;
         crdt::timestamp time_;
     };
@@ -268,8 +266,6 @@ public:
         void clear() { editor_.clear(); }
 
     private:
-        friend restore_traits<map>;
-
         typename content::editor editor_;
         crdt::timestamp time_;
     };
@@ -302,8 +298,6 @@ public:
         }
 
     private:
-        friend restore_traits<map>;
-
         typename content::view entries_;
     };
 
@@ -326,86 +320,6 @@ public:
     template <class Visitor>
     [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
         return view(*this).scan(cursor, count, visit);
-    }
-};
-
-template <>
-struct restore_traits<counter> {
-    static constexpr bool is_idempotent = false;
-
-    static void write(auto editor, const auto& saved) {
-        if (const std::int64_t total = saved.value(); total > 0) {
-            editor.increment(total);
-        } else if (total < 0) {
-            // Two steps, since the lowest total cannot be negated.
-            editor.decrement(-(total + 1));
-            editor.decrement(1);
-        } else if constexpr (!std::is_same_v<decltype(saved), const counter&>) {
-            // Without a change, the key would be missing from its map.
-            editor.increment(1);
-            editor.decrement(1);
-        }
-    }
-};
-
-template <class Element>
-struct restore_traits<set<Element>> {
-    static constexpr bool is_idempotent = true;
-    static constexpr bool has_parts = true;
-
-    static void write(auto editor, const auto& saved) {
-        for (const auto& each : saved) {
-            editor.add(each);
-        }
-    }
-};
-
-template <class Value>
-struct restore_traits<value<Value>> {
-    static constexpr bool is_idempotent = true;
-
-    static void write(auto editor, const value<Value>& saved) {
-        using store = detail::register_store<Value>;
-        if (const typename store::view content(saved.store(), saved.context()); !content.empty()) {
-            editor.editor_.apply(typename store::operations::set{content.slot(), editor.time_});
-        }
-    }
-};
-
-namespace detail {
-
-template <class T>
-inline constexpr bool is_default_map = false;
-
-template <class Key, class Value>
-inline constexpr bool is_default_map<map<Key, Value>> = true;
-
-} // namespace detail
-
-template <class Key, class Value>
-struct restore_traits<map<Key, Value>> {
-    static constexpr bool is_idempotent = [] {
-        if constexpr (detail::nestable<Value>) {
-            return restore_traits<Value>::is_idempotent;
-        }
-        return true;
-    }();
-    static constexpr bool has_parts = true;
-
-    static void write(auto editor, typename map<Key, Value>::view saved) {
-        for (const auto& each : saved.entries_) {
-            if constexpr (detail::nestable<Value>) {
-                if constexpr (!is_idempotent && !detail::is_default_map<Value>) {
-                    // A counter or a log that has changed during the backup comes again, as a whole.
-                    editor.remove(each.key);
-                }
-                editor.update(each.key, [&](auto entry) { restore_traits<Value>::write(entry, each.value); });
-            } else {
-                using assignment = typename detail::register_store<Value>::operations::set;
-                editor.editor_.update(
-                    each.key, [&](auto entry) { entry.apply(assignment{each.value.slot(), editor.time_}); });
-            }
-        }
     }
 };
 

@@ -33,24 +33,6 @@ namespace phoenix::replication {
 
 class client;
 
-/// The store to which an object is restored: that of the ordinary objects, or a copy of a shard.
-struct restore_target {
-    object_store& objects;
-    change_feed& changes;
-    /// Null unless the store is a shard with a companion.
-    shard_companion* companion = nullptr;
-};
-
-struct object_restorer {
-    /// Writes `saved` to the object with its key. Returns the reason if it skips the object, and otherwise "". Only a
-    /// type whose restore_traits have `has_parts`, or that cannot be removed, gets more than one step.
-    std::function<std::string(const restore_target& target, const stored_object& saved,
-                              const restore_step& step)>
-        write;
-    /// True if it does no harm when two nodes write the same object. Otherwise, see restore_backup().
-    bool is_idempotent = false;
-};
-
 /// The only way to the private parts of a node, a keyspace or a client. Each result lives as long as the argument.
 struct unstable {
     /// The ordinary objects.
@@ -86,13 +68,6 @@ struct unstable {
     /// For a type that implements expiry by itself, while memory is short. Returns the time for the next call, or
     /// net::no_deadline if a member cannot be asked.
     [[nodiscard]] static net::monotonic_time hurry_stable_time(node& owner);
-
-    /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys.
-    /// For objects in keyspaces, call it on all members.
-    static void enable_restore(node& member, const object_type& type, object_restorer restorer);
-
-    /// Waits until this node has memory for the writes of a restore. Throws errc::memory_full like restore_backup().
-    [[nodiscard]] static net::task<> until_room_for_restore(node& member);
 };
 
 } // namespace phoenix::replication

@@ -227,9 +227,9 @@ net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, oper
 }
 
 net::task<> cell_search::run(field_context& context) {
-    const std::vector<cell_home> homes = cell_home::all_of(context, fields);
+    std::vector<cell_home> rest = cell_home::all_of(context, fields);
     std::vector<net::task<result<shard_list>>> barriers;
-    for (const cell_home& home : homes) {
+    for (const cell_home& home : rest) {
         if (home.space() != nullptr && home.shard() == 0 &&
             wanted.which() == consistency_level::kind::majority) {
             barriers.push_back(home.space()->read_barrier(home.space()->shards_with({}), wanted, timeout));
@@ -243,10 +243,7 @@ net::task<> cell_search::run(field_context& context) {
         }
     }
     all.throw_if_failed();
-    co_await run_in(context, homes);
-}
 
-net::task<> cell_search::run_in(field_context& context, std::vector<cell_home> rest) {
     for (const field_definition* const field : fields) {
         filter.fields.push_back(field->name);
     }

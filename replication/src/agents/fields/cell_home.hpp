@@ -106,9 +106,6 @@ struct cell_search {
 
     /// Throws std::system_error if a shard does not meet the level. For `majority`, the error names all such shards.
     [[nodiscard]] net::task<> run(field_context& context);
-
-    /// Like run(), for some of the shards. An error names only the first that fails.
-    [[nodiscard]] net::task<> run_in(field_context& context, std::vector<cell_home> rest);
 };
 
 } // namespace phoenix::replication::agents::detail

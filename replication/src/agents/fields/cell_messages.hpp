@@ -71,8 +71,6 @@ struct cell_report {
     bool has_disk = false;
     bool is_disk_full = false;
     bool is_memory_full = false;
-    /// See cell_server::set_fence().
-    std::uint64_t fence = 0;
 };
 
 struct cell_commit {
@@ -87,8 +85,6 @@ struct cell_commit {
     /// Empty if the borrower only ends its turn.
     std::string delta = {};
     crdt::timestamp stamp = {};
-    /// Repeats the report.
-    std::uint64_t fence = 0;
 };
 
 /// An operation without an effect, whose caller wants its level. See operation_effect.

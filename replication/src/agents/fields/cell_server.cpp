@@ -177,7 +177,6 @@ cell_report cell_server::fetch(object_store& store, std::string_view key, const 
     report.has_disk = has_disk_;
     report.is_disk_full = store.is_disk_full();
     report.is_memory_full = store.is_memory_full();
-    report.fence = fence();
     return report;
 }
 
@@ -200,8 +199,7 @@ cell_version cell_server::commit(object_store& store, std::string_view key, cons
                                own->barriers_answered == store.barriers_answered();
     const bool has_expired =
         found != nullptr && found->is_expired(store.wall_time()) && !found->is_expired(change.cluster_time);
-    if (!change.delta.empty() &&
-        (has_expired || change.fence != fence() || (!is_unchanged && !is_still_lent))) {
+    if (!change.delta.empty() && (has_expired || (!is_unchanged && !is_still_lent))) {
         if (own != nullptr) {
             own->was_overtaken = true;
         }
@@ -230,7 +228,7 @@ cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) 
             fields.emplace(name, field);
         }
     }
-    // Backups and searches for conflicts have no prefix, and must not make the store sort its keys.
+    // Searches for conflicts have no prefix, and must not make the store sort its keys.
     if (!wanted.prefix.empty()) {
         return scan_prefix(store, fields, wanted);
     }

@@ -38,10 +38,6 @@ public:
     /// Defines the operations for all keyspaces of the node. Does nothing after the first call.
     void serve(keyspace& space);
 
-    /// Makes the server refuse a delta if `fence` has changed since its loan. A restore changes that number, so that a
-    /// late write of an earlier restore cannot add to its own. It must be valid while the node runs.
-    void set_fence(const std::uint64_t& fence) noexcept { fence_ = &fence; }
-
     [[nodiscard]] const cell_operation_ids& operations() const noexcept { return operations_; }
 
     /// True while this node's updates of the cell should wait for a borrower.
@@ -68,8 +64,6 @@ private:
     /// Throws errc::conflict if the borrower must begin again.
     [[nodiscard]] cell_version commit(object_store& store, std::string_view key, const cell_commit& change);
 
-    [[nodiscard]] std::uint64_t fence() const noexcept { return fence_ != nullptr ? *fence_ : 0; }
-
     /// Puts a borrower in line. Returns null unless it is the first.
     [[nodiscard]] turn* take_turn(std::string_view key, const cell_request& request);
     void drop_lapsed(std::vector<turn>& line) const;
@@ -80,7 +74,6 @@ private:
     const schema& schema_;
     const bool has_disk_;
     cell_operation_ids operations_;
-    const std::uint64_t* fence_ = nullptr;
     /// By key. No line is empty, and each has a node at most once.
     std::map<std::string, std::vector<turn>, std::less<>> lines_;
 };

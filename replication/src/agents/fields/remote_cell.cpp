@@ -270,8 +270,7 @@ cell_commit remote_cell::take_delta(const cell_report& loan) {
                        .start = loan.start,
                        .cluster_time = loan.cluster_time,
                        .type = draft_->version_of(*field_.stored),
-                       .stamp = draft_->stamp(),
-                       .fence = loan.fence};
+                       .stamp = draft_->stamp()};
     for (stored_object* const changed : draft_->sorted_pending()) {
         if (field_.cells->has_delta(*changed)) {
             crdt::byte_writer out;

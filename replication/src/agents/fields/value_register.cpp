@@ -242,7 +242,7 @@ written_value written_value::read(crdt::byte_reader& in) {
                        nullptr};
     if (crdt::read_value<bool>(in)) {
         const auto kind = crdt::read_value<write_kind>(in);
-        if (kind > write_kind::restore) {
+        if (kind > write_kind::resolve) {
             crdt::byte_reader::fail_at(in.position(), "a known kind of write");
         }
         made.past = std::make_shared<const write_history>(

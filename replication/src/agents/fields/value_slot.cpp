@@ -89,8 +89,6 @@ void any_value_slot::define(field_definition& field) {
         field.has_cells() && !rules.is_merged && rules.kind != conflict_strategy::last_writer;
     if (!rules.is_merged) {
         field.cells = std::make_unique<value_cells>();
-        // A strategy function would combine the values of two restores, and may add them up.
-        field.is_restore_idempotent = !rules.keeps_history;
         return;
     }
     if (rules.conversion) {
@@ -102,7 +100,6 @@ void any_value_slot::define(field_definition& field) {
                 field.name, rules.strategy.name));
     }
     field.cells = std::make_unique<cell_type_of<merged_value>>();
-    field.is_restore_idempotent = false;
 }
 
 // --- Updates.
@@ -301,38 +298,6 @@ net::task<result<>> any_value_slot::decide(std::uint64_t ticket, encoded_value c
                                            net::nanoseconds timeout) {
     return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local,
                   timeout);
-}
-
-// --- Restores.
-
-/// Replaces any writes, even those of an unresolved conflict.
-class any_value_slot::restoration final : public any_operation {
-public:
-    restoration(any_value_slot& slot, encoded_value saved) : any_operation(slot), saved_(std::move(saved)) {}
-
-private:
-    /// Local fields are not restored.
-    void apply_locally(const crdt::replica_id& /*writer*/) override {}
-
-    [[nodiscard]] write_kind kind() const noexcept override { return write_kind::restore; }
-
-    void check(const resolved_value& /*before*/) override {}
-
-    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
-        return saved_;
-    }
-
-    encoded_value saved_;
-};
-
-std::unique_ptr<field_operation> any_value_slot::write_again(encoded_view saved) {
-    const value_rules& rules = definition().values;
-    resolved_value found = rules.is_merged ? resolve(decode_state<merged_value>(saved), rules, key())
-                                           : resolve(decode_state<value_register>(saved), rules, key());
-    if (!found.bytes || !found.has_expected_type) {
-        throw refusal(errc::unknown_type, "the saved value has another type");
-    }
-    return std::make_unique<restoration>(*this, *std::move(found.bytes));
 }
 
 } // namespace phoenix::replication::agents::detail

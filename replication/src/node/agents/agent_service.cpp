@@ -1,13 +1,15 @@
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "agents/fields/field_service.hpp"
-#include "node/agents/field_backup.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace phoenix::replication {
 
@@ -50,15 +52,6 @@ public:
                         host.admin().options().cache, !host.admin().options().directory.empty()),
           node_(host) {
         place_fields(host.admin().options().field_shards, std::bind_front(&node::open_keyspace, &host));
-    }
-
-    void take_part_in(detail::backup_catalog& backups) {
-        server().set_fence(backups.lock.ticket());
-        backups.spaces[detail::fields_section] = std::make_unique<agents::detail::field_backup>(
-            backups, context(), declared(), [this](std::string_view key) { return open_key(key); });
-        for (const auto& field : declared().fields()) {
-            backups.delegated_types.insert(field->stored->id());
-        }
     }
 
 private:
@@ -122,7 +115,12 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
     check_policies(owner, schema, options);
     const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, services_->groups(), schema);
     admin_.add_service(added);
-    added->take_part_in(services_->backups);
+    // The group is open in any case. An absent member could have it, which would make each backup incomplete.
+    if (std::ranges::none_of(schema.fields(), [](const auto& field) {
+            return field->declared.consistency() == agents::tier::consensus;
+        })) {
+        impl_->backups().skipped_groups.emplace(codec::client_subscribe::agent_fields);
+    }
     impl_->rights().set_locator(*added);
     services_->agents = added.get();
 }

@@ -2,11 +2,10 @@
 
 #include <phoenix/replication/error.hpp>
 
-#include "node/backup/backup_catalog.hpp"
-
 #include <fmt/format.h>
 
-#include <algorithm>
+#include <optional>
+#include <string_view>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -15,245 +14,269 @@ namespace {
 
 /// The generation of all blocks, which tells a backup from other block files: "BKUP".
 constexpr std::uint64_t backup_file_id = 0x5055'4B42;
-constexpr std::uint64_t backup_format = 4;
+constexpr std::uint64_t backup_format = 5;
+
+[[noreturn]] void refuse_backup(const net::file& file, std::string_view found) {
+    throw_error(errc::unreadable_data,
+                fmt::format("reading {}: expected a complete backup, found {}", file.path(), found));
+}
+
+/// Builds a backup_index from the items of a file.
+class backup_indexer {
+public:
+    backup_indexer(const net::file& file, std::uint64_t bytes) noexcept
+        : file_(file), blocks_(file, 0, bytes, backup_file_id, on_damage::stop) {
+        index.bytes = bytes;
+    }
+
+    /// Reads the next item, and returns its kind.
+    [[nodiscard]] net::task<backup_item> next();
+
+    backup_index index;
+
+private:
+    /// These throw crdt::decode_error.
+    void take(backup_item kind, crdt::byte_reader in);
+    void take_head(crdt::byte_reader& in);
+    void take_end(crdt::byte_reader& in);
+
+    const net::file& file_;
+    block_reader blocks_;
+    std::uint64_t items_ = 0;
+    /// The shard or the group to which the next items belong.
+    std::optional<std::pair<shard_id, backup_index::shard>> shard_;
+    backup_index::group* group_ = nullptr;
+};
+
+net::task<backup_item> backup_indexer::next() {
+    const std::span<const std::byte> item = co_await blocks_.next();
+    if (item.empty()) {
+        refuse_backup(file_, items_ == 0
+                                 ? "another kind of file, or damage at its start"
+                                 : fmt::format("damage or the end of the file after {} items", items_));
+    }
+    const auto kind = static_cast<backup_item>(item.front());
+    try {
+        take(kind, crdt::byte_reader(item.subspan(1)));
+    } catch (const crdt::decode_error& e) {
+        refuse_backup(file_, fmt::format("an invalid item {} ({})", items_, e.what()));
+    }
+    ++items_;
+    if (kind == backup_item::end && blocks_.position() != index.bytes) {
+        refuse_backup(file_, "data after its end");
+    }
+    co_return kind;
+}
+
+void backup_indexer::take(backup_item kind, crdt::byte_reader in) {
+    const bool continues_shard = kind == backup_item::piece || kind == backup_item::shard_end;
+    if ((kind == backup_item::head) != (items_ == 0) || (continues_shard && !shard_) ||
+        (kind == backup_item::record && group_ == nullptr)) {
+        in.fail("another kind of item");
+    }
+    const file_section empty{blocks_.position(), blocks_.position()};
+    switch (kind) {
+    case backup_item::head:
+        return take_head(in);
+    case backup_item::shard:
+        // The elements of a braced list are evaluated in order.
+        shard_ = {
+            {in.read_fixed64(), crdt::read_value<std::uint32_t>(in), crdt::read_value<std::uint32_t>(in)},
+            {std::string(in.read_string()), {}, empty}};
+        return;
+    case backup_item::piece:
+        shard_->second.pieces.end = blocks_.position();
+        return;
+    case backup_item::shard_end:
+        shard_->second.summary = shard_summary::read(in);
+        index.shards.insert(*std::exchange(shard_, std::nullopt));
+        return;
+    case backup_item::group:
+        group_ = &index.groups[std::string(in.read_string())];
+        *group_ = {{raft::log_index(in.read_varint()), std::chrono::microseconds(in.read_varint()),
+                    in.read_varint()},
+                   empty};
+        return;
+    case backup_item::record:
+        group_->records.end = blocks_.position();
+        return;
+    case backup_item::omission:
+        index.omitted.emplace_back(in.read_string());
+        return;
+    case backup_item::end:
+        return take_end(in);
+    }
+    in.fail("a known kind of item");
+}
+
+void backup_indexer::take_head(crdt::byte_reader& in) {
+    if (const std::uint64_t format = in.read_varint(); format != backup_format) {
+        throw_error(errc::unsupported_format,
+                    fmt::format("reading {}: expected a backup of format {}, found {}", file_.path(),
+                                backup_format, format));
+    }
+    backup_head& head = index.head;
+    head.cluster = in.read_string();
+    head.time = in.read_varint();
+    head.shared_settings = in.read_string();
+}
+
+void backup_indexer::take_end(crdt::byte_reader& in) {
+    if (in.read_varint() != items_) {
+        in.fail("the number of the earlier items");
+    }
+    backup_formats& formats = index.formats;
+    formats.type_names = crdt::read_value<decltype(formats.type_names)>(in);
+    for (std::size_t left = in.read_count(4, "formats"); left > 0; --left) {
+        formats.rows.push_back({std::string(in.read_string()), crdt::read_value<std::uint32_t>(in),
+                                std::string(in.read_string()), crdt::read_value<codec::format_stage>(in)});
+    }
+}
 
 } // namespace
 
-void saved_object::write(crdt::byte_writer& out) const {
-    out.write_fixed64(type);
-    out.write_string(key);
-    out.write_varint(state.size());
-    out.write_raw(state);
+std::uint64_t backup_head::id() const {
+    return crdt::bytes_hash(std::pair(cluster, time)) | 1;
 }
 
-saved_object saved_object::read(crdt::byte_reader& in) {
-    saved_object found;
-    found.type = in.read_fixed64();
-    found.key = in.read_string();
-    found.state = in.read_raw(in.read_count(1, "bytes of a state"));
-    return found;
+void shard_summary::write(crdt::byte_writer& out) const {
+    out.write_varint(objects);
+    crdt::write_value(out, types);
+    crdt::write_value(out, latest);
+    out.write_varint(incarnation);
 }
 
-std::unique_ptr<unpacked_object> saved_object::decode(const object_type& known) const {
-    std::unique_ptr<unpacked_object> copy = known.create(key);
-    if (type == known.id()) {
-        copy->join(state, nullptr);
-    } else {
-        const std::vector<std::byte> converted = known.conversion()->from_previous(state);
-        copy->join(converted, nullptr);
+shard_summary shard_summary::read(crdt::byte_reader& in) {
+    return {in.read_varint(), crdt::read_value<std::set<std::uint64_t>>(in),
+            crdt::read_value<crdt::timestamp>(in), in.read_varint()};
+}
+
+backup_summary backup_index::summary() const {
+    backup_summary all{head.cluster, head.time, bytes, 0, {}, {}, omitted};
+    for (const auto& [id, each] : shards) {
+        (id.is_placed() ? all.keyspaces[each.keyspace] : all.objects) += each.summary.objects;
     }
-    return copy;
-}
-
-void saved_part::write(crdt::byte_writer& out) const {
-    crdt::write_value(out, is_first);
-    crdt::write_value(out, is_last);
-    object.write(out);
-}
-
-saved_part saved_part::read(crdt::byte_reader in) {
-    // The elements of a braced list are evaluated in order.
-    return {crdt::read_value<bool>(in), crdt::read_value<bool>(in), saved_object::read(in)};
-}
-
-bool is_visible(const object_store& objects, const stored_object& object) {
-    return !object.is_removed() && !object.is_expired(objects.wall_time());
-}
-
-void save_object(const object_store& objects, const stored_object& object, crdt::byte_writer& out) {
-    if (is_visible(objects, object)) {
-        crdt::byte_writer state;
-        object_store::write_state(object, object.type().id(), state);
-        saved_object{object.type().id(), object.key(), state.bytes()}.write(out);
+    for (const auto& [name, each] : groups) {
+        all.groups[name] = each.position.last.value;
     }
+    return all;
 }
 
 // --- Writing.
 
+crdt::byte_writer begin_item(backup_item kind) {
+    crdt::byte_writer item;
+    item.write_byte(static_cast<std::uint8_t>(kind));
+    return item;
+}
+
 backup_writer::backup_writer(net::file& file) noexcept
     : file_(file), blocks_(file, 0, backup_file_id, codec::compression::zlib) {}
 
-net::task<> backup_writer::begin(const node& source, std::vector<codec::data_format> formats) {
-    std::map<std::uint64_t, std::string> names;
-    for (const auto& type : detail::node_access::objects(source).types().all()) {
-        names.emplace(type->id(), type->name());
-    }
-    crdt::byte_writer head;
-    head.write_varint(backup_format);
-    head.write_string(source.admin().options().cluster);
-    head.write_varint(source.cluster_time());
-    crdt::write_value(head, names);
-    head.write_varint(formats.size());
-    for (const codec::data_format& each : formats) {
-        head.write_string(each.name);
-        head.write_varint(each.version);
-        head.write_string(each.shape);
-    }
-    co_await add(backup_item::head, head.bytes());
+net::task<> backup_writer::add_head(const backup_head& head) {
+    crdt::byte_writer item = begin_item(backup_item::head);
+    item.write_varint(backup_format);
+    item.write_string(head.cluster);
+    item.write_varint(head.time);
+    item.write_string(head.shared_settings);
+    co_await add(item.bytes());
 }
 
-net::task<> backup_writer::add(backup_item kind, std::span<const std::byte> payload) {
-    crdt::byte_writer item;
-    item.write_byte(static_cast<std::uint8_t>(kind));
-    item.write_raw(payload);
+net::task<> backup_writer::begin_shard(const std::string& keyspace, const shard_id& id) {
+    crdt::byte_writer item = begin_item(backup_item::shard);
+    item.write_fixed64(id.keyspace);
+    crdt::write_value(item, id.shards);
+    crdt::write_value(item, id.number);
+    item.write_string(keyspace);
+    co_await add(item.bytes());
+}
+
+net::task<> backup_writer::begin_group(const std::string& name, const group_position& position) {
+    crdt::byte_writer item = begin_item(backup_item::group);
+    item.write_string(name);
+    item.write_varint(position.last.value);
+    item.write_varint(static_cast<std::uint64_t>(position.time.count()));
+    item.write_varint(position.cluster_time);
+    co_await add(item.bytes());
+}
+
+net::task<> backup_writer::add_record(std::span<const std::byte> record) {
+    crdt::byte_writer item = begin_item(backup_item::record);
+    item.write_raw(record);
+    co_await add(item.bytes());
+}
+
+net::task<> backup_writer::add_omission(const std::string& text) {
+    crdt::byte_writer item = begin_item(backup_item::omission);
+    item.write_string(text);
+    co_await add(item.bytes());
+}
+
+net::task<> backup_writer::add(std::span<const std::byte> item) {
     ++items_;
-    co_await blocks_.add(item.bytes());
+    return blocks_.add(item);
 }
 
-net::task<> backup_writer::add_text(backup_item kind, std::string text) {
-    crdt::byte_writer payload;
-    payload.write_string(text);
-    co_await add(kind, payload.bytes());
-}
-
-net::task<> backup_writer::add_pieces(std::span<const std::byte> part) {
-    while (!part.empty()) {
-        const std::size_t bytes = std::min(part.size(), 2 * backup_item_bytes);
-        crdt::byte_writer piece;
-        piece.write_varint(part.size() - bytes);
-        piece.write_raw(part.first(bytes));
-        co_await add(backup_item::piece, piece.bytes());
-        part = part.subspan(bytes);
+net::task<> backup_writer::finish(const backup_formats& formats) {
+    crdt::byte_writer item = begin_item(backup_item::end);
+    item.write_varint(items_);
+    crdt::write_value(item, formats.type_names);
+    item.write_varint(formats.rows.size());
+    for (const codec::data_format& each : formats.rows) {
+        item.write_string(each.name);
+        crdt::write_value(item, each.version);
+        item.write_string(each.shape);
+        crdt::write_value(item, each.stage);
     }
-}
-
-net::task<> backup_writer::finish() {
-    crdt::byte_writer count;
-    count.write_varint(items_);
-    co_await add(backup_item::end, count.bytes());
+    co_await add(item.bytes());
     co_await blocks_.flush();
     co_await file_.sync_data();
 }
 
 // --- Reading.
 
-backup_reader::backup_reader(const net::file& file, std::uint64_t bytes) noexcept
-    : file_(file), blocks_(file, 0, bytes, backup_file_id, on_damage::stop) {
-    summary_.bytes = bytes;
+net::task<backup_head> read_backup_head(const net::file& file) {
+    const std::uint64_t bytes = co_await file.size();
+    backup_indexer items(file, bytes);
+    [[maybe_unused]] const backup_item first = co_await items.next();
+    co_return std::move(items.index.head);
 }
 
-net::task<backup_item> backup_reader::next() {
+net::task<backup_index> read_backup_index(const net::file& file) {
+    const std::uint64_t bytes = co_await file.size();
+    backup_indexer items(file, bytes);
+    for (backup_item kind = backup_item::head; kind != backup_item::end;) {
+        kind = co_await items.next();
+    }
+    co_return std::move(items.index);
+}
+
+section_reader::section_reader(std::shared_ptr<const net::file> file, const file_section& section) noexcept
+    : file_(std::move(file)), blocks_(*file_, section.begin, section.end, backup_file_id, on_damage::stop),
+      end_(section.end) {}
+
+net::task<std::span<const std::byte>> section_reader::next() {
     const std::span<const std::byte> item = co_await blocks_.next();
-    if (item.empty()) {
-        refuse(items_ == 0 ? "another kind of file, or damage at its start"
-                           : fmt::format("damage or the end of the file after {} items", items_));
+    if (item.empty() && (!blocks_.is_intact() || blocks_.position() != end_)) {
+        refuse_backup(*file_, "a file that has changed since it was verified");
     }
-    const auto kind = static_cast<backup_item>(item.front());
-    payload_ = item.subspan(1);
-    try {
-        take(kind);
-    } catch (const crdt::decode_error& e) {
-        refuse(fmt::format("an invalid item {} ({})", items_, e.what()));
-    }
-    ++items_;
-    if (kind == backup_item::end) {
-        const std::span<const std::byte> rest = co_await blocks_.next();
-        if (!rest.empty() || !blocks_.is_intact()) {
-            refuse("data after its end");
-        }
-    }
-    co_return kind;
+    co_return item.subspan(item.empty() ? 0 : 1);
 }
 
-net::task<std::vector<std::byte>> backup_reader::join_pieces() {
-    std::vector<std::byte> part;
-    for (;;) {
-        crdt::byte_reader in(payload_);
-        const std::uint64_t further = in.read_varint();
+net::task<std::vector<std::byte>> section_reader::next_chunk() {
+    std::vector<std::byte> chunk;
+    for (std::uint64_t further = 0; further > 0 || chunk.empty();) {
+        const std::span<const std::byte> item = co_await next();
+        if (item.empty()) {
+            break;
+        }
+        crdt::byte_reader in(item);
+        further = in.read_varint();
         const std::span<const std::byte> piece = in.read_raw(in.remaining());
-        part.reserve(part.size() + piece.size() + further);
-        part.insert(part.end(), piece.begin(), piece.end());
-        if (further == 0) {
-            co_return part;
-        }
-        [[maybe_unused]] const backup_item kind = co_await next();
+        chunk.reserve(chunk.size() + piece.size() + further);
+        chunk.insert(chunk.end(), piece.begin(), piece.end());
     }
-}
-
-void backup_reader::count_object() {
-    ++(section_.empty()             ? summary_.objects
-       : section_ == fields_section ? summary_.fields
-                                    : summary_.keyspaces[section_]);
-}
-
-void backup_reader::take(backup_item kind) {
-    crdt::byte_reader in(payload_);
-    const std::optional<backup_item> expected = std::exchange(continuation_, std::nullopt);
-    if ((kind == backup_item::head) != (items_ == 0) || kind != expected.value_or(kind) ||
-        (kind == backup_item::piece && !is_in_group_) ||
-        ((kind == backup_item::objects || kind == backup_item::object_part) && is_in_group_)) {
-        in.fail("another kind of item");
-    }
-    switch (kind) {
-    case backup_item::head:
-        if (const std::uint64_t format = in.read_varint(); format != backup_format) {
-            throw_error(errc::unsupported_format,
-                        fmt::format("reading {}: expected a backup of format {}, found {}", file_.path(),
-                                    backup_format, format));
-        }
-        summary_.cluster = in.read_string();
-        summary_.time = in.read_varint();
-        type_names_ = crdt::read_value<decltype(type_names_)>(in);
-        for (std::size_t left = in.read_count(3, "formats"); left > 0; --left) {
-            // The elements of a braced list are evaluated in order.
-            formats_.push_back({std::string(in.read_string()),
-                                static_cast<std::uint32_t>(in.read_varint(UINT32_MAX, "a version")),
-                                std::string(in.read_string()), codec::format_stage::used});
-        }
-        return;
-    case backup_item::keyspace:
-        section_ = in.read_string();
-        is_in_group_ = false;
-        if (section_ != fields_section) {
-            summary_.keyspaces[section_] = 0;
-        }
-        return;
-    case backup_item::objects:
-        while (in.remaining() > 0) {
-            static_cast<void>(saved_object::read(in));
-            count_object();
-        }
-        return;
-    case backup_item::object_part:
-        if (const saved_part part = saved_part::read(in); !part.is_first && !expected) {
-            in.fail("the first part of an object");
-        } else if (!part.is_last) {
-            continuation_ = kind;
-        } else if (!part.object.state.empty()) {
-            count_object();
-        }
-        return;
-    case backup_item::group:
-        section_ = in.read_string();
-        is_in_group_ = true;
-        summary_.groups[section_] = in.read_varint();
-        continuation_ = backup_item::piece;
-        return;
-    case backup_item::piece:
-        if (in.read_varint() > 0) {
-            continuation_ = kind;
-        }
-        return;
-    case backup_item::omission:
-        summary_.omitted.emplace_back(in.read_string());
-        return;
-    case backup_item::end:
-        if (in.read_varint() != items_) {
-            in.fail("the number of the earlier items");
-        }
-        return;
-    }
-    in.fail("a known kind of item");
-}
-
-std::string backup_reader::type_name(std::uint64_t id) const {
-    const auto found = type_names_.find(id);
-    return found != type_names_.end() ? found->second : std::to_string(id);
-}
-
-void backup_reader::refuse(std::string_view found) const {
-    throw_error(errc::unreadable_data,
-                fmt::format("reading {}: expected a complete backup, found {}", file_.path(), found));
+    co_return chunk;
 }
 
 } // namespace phoenix::replication::detail

@@ -6,83 +6,119 @@
 
 #include <phoenix/codec/detail/generated/common.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/backup.hpp>
 
+#include "raft/log/record_file.hpp"
+#include "shard/persistence/manifest.hpp"
 #include "storage/block_file.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <optional>
+#include <set>
 #include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace phoenix::replication::detail {
 
 enum class backup_item : std::uint8_t {
     head = 1,
-    keyspace, ///< its name; the objects before the first such item are the ordinary ones
-    objects,  ///< a sequence of saved_object
-    group,    ///< its name and its last log entry
-    piece,    ///< a piece of a part of that group's snapshot, after the number of the part's further bytes
+    shard, ///< its keyspace and number. Pieces follow; they are void without a `shard_end`
+    piece, ///< the number of further bytes in a chunk of objects (shard_export.hpp), and some of its bytes
+    shard_end, ///< a shard_summary
+    group,     ///< its name and a group_position. The records of its snapshot follow, except the first
+    record,
     omission, ///< an element of backup_summary::omitted
-    end,
-    object_part, ///< a saved_part; the parts of an object are adjacent
+    end,      ///< the number of the earlier items, and the backup_formats
 };
 
-/// The size at which an item of objects is closed. A restore writes one item in a turn of the loop.
-inline constexpr std::size_t backup_item_bytes = 32UL * 1024;
+struct backup_head {
+    /// Returns a number that tells this backup from others. It is never 0.
+    [[nodiscard]] std::uint64_t id() const;
 
-struct saved_object {
-    /// The id of the type's version.
-    std::uint64_t type = 0;
-    std::string_view key;
-    std::span<const std::byte> state;
+    std::string cluster;
+    std::uint64_t time = 0;
+    /// See node_options::shared_settings.
+    std::string shared_settings;
+};
 
+/// The last item has these, since a type may be upgraded while the backup is written.
+struct backup_formats {
+    /// By the id of each version.
+    std::map<std::uint64_t, std::string> type_names;
+    std::vector<codec::data_format> rows;
+};
+
+struct shard_summary {
     void write(crdt::byte_writer& out) const;
-    /// The result points into the input. Throws crdt::decode_error.
-    [[nodiscard]] static saved_object read(crdt::byte_reader& in);
+    [[nodiscard]] static shard_summary read(crdt::byte_reader& in);
 
-    /// Returns an object outside any store. `known` is the type with the id `type`. Throws crdt::decode_error.
-    [[nodiscard]] std::unique_ptr<unpacked_object> decode(const object_type& known) const;
+    std::uint64_t objects = 0;
+    /// The ids of their types.
+    std::set<std::uint64_t> types = {};
+    /// Upper bounds for the timestamps in the objects, and for the incarnations of their writers.
+    crdt::timestamp latest = {};
+    std::uint64_t incarnation = 0;
 };
 
-/// A slice of a large object.
-struct saved_part {
-    /// True if the object begins here. If its earlier parts have had no last one, they are void.
-    bool is_first = true;
-    bool is_last = true;
-    /// Without a state if the object was removed or has expired while it was saved.
-    saved_object object = {};
-
-    void write(crdt::byte_writer& out) const;
-    /// The result points into the input. Throws crdt::decode_error.
-    [[nodiscard]] static saved_part read(crdt::byte_reader in);
+struct group_position {
+    /// The last entry that the state includes, and the group's time at that entry.
+    raft::log_index last;
+    std::chrono::microseconds time{0};
+    /// The cluster time at which the state was taken.
+    std::uint64_t cluster_time = 0;
 };
 
-/// False if an object of `objects` is removed or has expired.
-[[nodiscard]] bool is_visible(const object_store& objects, const stored_object& object);
+/// The offsets between which a file has the pieces of a shard, or the records of a group.
+struct file_section {
+    std::uint64_t begin = 0;
+    std::uint64_t end = 0;
+};
 
-/// Appends an object of `objects` as a saved_object, if it is visible.
-void save_object(const object_store& objects, const stored_object& object, crdt::byte_writer& out);
+/// The table of contents of a verified backup.
+struct backup_index {
+    struct shard {
+        /// Empty for the ordinary objects.
+        std::string keyspace;
+        shard_summary summary = {};
+        file_section pieces = {};
+    };
 
-/// The file must outlive the writer, and a payload must outlive its task.
+    struct group {
+        group_position position;
+        file_section records = {};
+    };
+
+    [[nodiscard]] backup_summary summary() const;
+
+    backup_head head;
+    backup_formats formats;
+    std::map<shard_id, shard> shards;
+    std::map<std::string, group> groups;
+    std::vector<std::string> omitted;
+    std::uint64_t bytes = 0;
+};
+
+/// The file must outlive the writer, and the arguments must outlive their task.
 class backup_writer {
 public:
     explicit backup_writer(net::file& file) noexcept;
 
-    [[nodiscard]] net::task<> begin(const node& source, std::vector<codec::data_format> formats);
-    [[nodiscard]] net::task<> add(backup_item kind, std::span<const std::byte> payload);
-    [[nodiscard]] net::task<> add_text(backup_item kind, std::string text);
-    /// Adds a part of a group's snapshot. It may be large, so it is divided into pieces.
-    [[nodiscard]] net::task<> add_pieces(std::span<const std::byte> part);
+    [[nodiscard]] net::task<> add_head(const backup_head& head);
+    [[nodiscard]] net::task<> begin_shard(const std::string& keyspace, const shard_id& id);
+    [[nodiscard]] net::task<> begin_group(const std::string& name, const group_position& position);
+    [[nodiscard]] net::task<> add_record(std::span<const std::byte> record);
+    [[nodiscard]] net::task<> add_omission(const std::string& text);
+    /// Adds an item that begins with its kind.
+    [[nodiscard]] net::task<> add(std::span<const std::byte> item);
     /// Adds the last item, and syncs the file.
-    [[nodiscard]] net::task<> finish();
+    [[nodiscard]] net::task<> finish(const backup_formats& formats);
 
 private:
     net::file& file_;
@@ -90,51 +126,28 @@ private:
     std::uint64_t items_ = 0;
 };
 
-/// The file must outlive the reader.
-class backup_reader {
+/// Returns a writer for an item of this kind.
+[[nodiscard]] crdt::byte_writer begin_item(backup_item kind);
+
+/// These read the first item, or the whole file. They throw like verify_backup().
+[[nodiscard]] net::task<backup_head> read_backup_head(const net::file& file);
+[[nodiscard]] net::task<backup_index> read_backup_index(const net::file& file);
+
+/// Reads a section of a verified backup. Throws errc::unreadable_data if the file has changed since.
+class section_reader final : public raft::record_source {
 public:
-    backup_reader(const net::file& file, std::uint64_t bytes) noexcept;
+    section_reader(std::shared_ptr<const net::file> file, const file_section& section) noexcept;
 
-    /// Reads the next item, and returns its kind. Throws like verify_backup().
-    [[nodiscard]] net::task<backup_item> next();
+    /// Returns the next item without its kind; an empty span at the end.
+    [[nodiscard]] net::task<std::span<const std::byte>> next() override;
 
-    /// Returns the part of a group's snapshot that begins with the present item, and stops at its last piece.
-    [[nodiscard]] net::task<std::vector<std::byte>> join_pieces();
-
-    /// The number of items so far.
-    [[nodiscard]] std::uint64_t items() const noexcept { return items_; }
-
-    /// The content of the last item. Valid until the next call of next().
-    [[nodiscard]] std::span<const std::byte> payload() const noexcept { return payload_; }
-
-    /// The name of the present keyspace or group; empty for the ordinary objects.
-    [[nodiscard]] const std::string& section() const noexcept { return section_; }
-
-    /// Describes the items so far.
-    [[nodiscard]] const backup_summary& summary() const noexcept { return summary_; }
-
-    /// The versions and shapes of the saved types and fields.
-    [[nodiscard]] const std::vector<codec::data_format>& formats() const noexcept { return formats_; }
-
-    [[nodiscard]] std::string type_name(std::uint64_t id) const;
+    /// Joins the next pieces of a shard into their chunk, which is empty only at the end.
+    [[nodiscard]] net::task<std::vector<std::byte>> next_chunk();
 
 private:
-    /// Throws crdt::decode_error.
-    void take(backup_item kind);
-    void count_object();
-    [[noreturn]] void refuse(std::string_view found) const;
-
-    const net::file& file_;
+    const std::shared_ptr<const net::file> file_;
     block_reader blocks_;
-    std::span<const std::byte> payload_;
-    std::uint64_t items_ = 0;
-    std::string section_;
-    bool is_in_group_ = false;
-    /// Set while a large object, or a part of a snapshot, must go on: the kind of the next item.
-    std::optional<backup_item> continuation_;
-    std::map<std::uint64_t, std::string> type_names_;
-    std::vector<codec::data_format> formats_;
-    backup_summary summary_;
+    const std::uint64_t end_;
 };
 
 } // namespace phoenix::replication::detail

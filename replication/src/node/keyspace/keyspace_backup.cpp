@@ -1,202 +1,113 @@
 #include "node/keyspace/keyspace_backup.hpp"
 
-#include "node/backup/backup_file.hpp"
-
-#include <fmt/format.h>
+#include "keyspace/rendezvous.hpp"
 
 #include <functional>
-#include <map>
+#include <span>
 
 namespace phoenix::replication::detail {
 
 namespace {
 
-/// The types and keys of objects that need part_client::save().
-using large_objects = std::vector<std::pair<std::uint64_t, std::string>>;
-
-/// The argument is a sequence of keys. The result is the number of keys that were handled, their large_objects, and
-/// their other objects.
-[[nodiscard]] operation_effect fetch_for_backup(const operation_call& input) {
-    crdt::byte_writer objects;
-    large_objects large;
-    std::uint64_t handled = 0;
-    for (crdt::byte_reader keys(input.argument);
-         keys.remaining() > 0 && objects.size() < replication::detail::backup_item_bytes; ++handled) {
-        const std::string_view key = keys.read_string();
-        for (const auto& type : input.objects.types().all()) {
-            const stored_object* const found = input.objects.find_object(*type, key);
-            if (found != nullptr && needs_parts(input.objects, *found)) {
-                large.emplace_back(type->id(), key);
-            } else if (found != nullptr) {
-                replication::detail::save_object(input.objects, *found, objects);
-            }
-        }
-    }
-    crdt::byte_writer out;
-    out.write_varint(handled);
-    crdt::write_value(out, large);
-    out.write_raw(objects.bytes());
-    return {.value = out.take()};
-}
-
-/// The argument is the restore_rules, followed by objects. The result is the restore_result.
-[[nodiscard]] operation_effect restore_from_backup(replication::detail::backup_catalog& catalog,
-                                                   const operation_call& input) {
-    crdt::byte_reader in(input.argument);
-    const restore_rules rules = restore_rules::read(in);
-    crdt::byte_writer out;
-    write_counts(out, catalog.restore({input.objects, input.changes, input.companion},
-                                      in.read_raw(in.remaining()), rules));
-    return {.value = out.take()};
-}
-
-/// The replica calls backup_catalog::check_room(), so it must not refuse the request at the lower limit for updates.
-constexpr operation_kind restoring_operation = operation_kind::shrink;
-
-/// Like result::throw_if_failed(), but names the shard.
-void expect_shard_answer(const result<>& status, const keyspace& space, std::uint32_t shard) {
-    if (!status) {
-        throw std::system_error(status.error, fmt::format("shard {} of keyspace '{}': {}", shard,
-                                                          space.options().name, status.reason));
-    }
-}
+/// A pass is lost if its copy crashes, reloads or moves. The next one uses another copy.
+constexpr int backup_passes_max = 4;
+/// A slow request is repeated at another replica, which does not have the pass. So one such answer means little.
+constexpr int backup_misses_max = 3;
 
 } // namespace
 
-keyspace_shards::keyspace_shards(keyspace& space, replication::detail::backup_catalog& catalog)
-    : space_(space), parts_(catalog),
-      operation_(raw_keyspace::of(space).define_raw("phoenix.parts " + space.options().name,
-                                                    std::bind_front(&keyspace_shards::serve, this))) {}
-
-/// The last byte of the argument is the part_request.
-operation_effect keyspace_shards::serve(const operation_call& input) {
-    if (input.argument.empty() || input.argument.back() > static_cast<std::byte>(part_request::write)) {
-        throw_error(errc::invalid_request, "expected a known request for the parts of an object");
-    }
-    return {.value = parts_.serve({input.objects, input.changes, input.companion},
-                                  static_cast<part_request>(input.argument.back()),
-                                  input.argument.first(input.argument.size() - 1))};
+void keyspace_backup::item_request::write(crdt::byte_writer& out) const {
+    out.write_varint(caller);
+    out.write_varint(shard);
+    out.write_fixed64(pass);
+    out.write_varint(item);
+    crdt::write_value(out, source);
 }
 
-net::task<std::vector<std::byte>> keyspace_shards::ask(std::uint32_t shard, part_request kind,
-                                                       std::vector<std::byte> argument, causal_token* token,
-                                                       node_id preferred) {
-    argument.push_back(static_cast<std::byte>(kind));
-    net::task<result<operation_reply>> request = raw_keyspace::of(space_).call_raw(
-        operation_, kind == part_request::write ? restoring_operation : operation_kind::query, {},
-        std::move(argument), consistency_level::local, backup_timeout,
-        {.token = token, .preferred = preferred, .shard = shard});
-    result<operation_reply> answer = co_await std::move(request);
-    expect_shard_answer(answer, space_, shard);
-    co_return std::move(answer.value.value);
+keyspace_backup::item_request keyspace_backup::item_request::read(crdt::byte_reader& in) {
+    // The elements of a braced list are evaluated in order.
+    return {node_id(in.read_varint()), static_cast<std::uint32_t>(in.read_varint(UINT32_MAX, "a shard")),
+            in.read_fixed64(), in.read_varint(), crdt::read_value<crdt::replica_id>(in)};
 }
 
-keyspace_backup::keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog)
-    : catalog_(catalog), space_(space),
-      fetch_(raw_keyspace::of(space).define_raw("phoenix.backup " + space.options().name, &fetch_for_backup)),
-      restore_(raw_keyspace::of(space).define_raw(
-          "phoenix.restore " + space.options().name,
-          [&catalog](const operation_call& input) { return restore_from_backup(catalog, input); })) {}
+keyspace_backup::keyspace_backup(net::loop& owner, node_id self, keyspace& space)
+    : loop_(owner), self_(self), space_(space),
+      operation_(raw_keyspace::of(space).define_raw("phoenix.backup " + space.options().name,
+                                                    std::bind_front(&keyspace_backup::serve, this))) {}
 
-net::task<> keyspace_backup::save(replication::detail::backup_writer& out,
-                                  replication::detail::backup_run& run) {
-    for (std::uint32_t shard = 0; shard < space_.options().shards; ++shard) {
-        if (const std::optional<consistency_level> level = run.level_of(space_.options().name, shard)) {
-            co_await save_shard(shard, *level, out, run);
+net::task<result<>> keyspace_backup::save(std::uint32_t shard, causal_token& seen, backup_writer& out) {
+    for (int passes = 1;; ++passes) {
+        result<> saved = co_await try_to_save(shard, seen, out);
+        if (saved.error != errc::interrupted || passes == backup_passes_max) {
+            co_return saved;
         }
     }
 }
 
-net::task<> keyspace_backup::save_shard(std::uint32_t shard, consistency_level level, backup_writer& out,
-                                        backup_run& run) {
-    constexpr std::size_t page_keys = 16'384;
-    const std::string all;
-    const request_options extras{.token = level.is_local() ? nullptr : &run.seen, .shard = shard};
-    std::uint64_t cursor = 0;
-    do {
-        const result<scan_page> page =
-            co_await raw_keyspace::of(space_).scan_raw(all, cursor, page_keys, level, backup_timeout, extras);
-        page.throw_if_failed();
-        for (std::span<const std::string> rest = page.value.keys; !rest.empty();) {
-            const std::size_t saved = co_await save_some(rest, level, out, run);
-            rest = rest.subspan(saved);
+net::task<result<>> keyspace_backup::try_to_save(std::uint32_t shard, causal_token& seen,
+                                                 backup_writer& out) {
+    const std::string& name = space_.options().name;
+    const shard_id id{keyspace_id(name), shards(), shard};
+    co_await out.begin_shard(name, id);
+    item_request request{self_, shard, loop_.random()};
+    for (int misses = 0; misses < backup_misses_max;) {
+        // Only the first request needs the token, since the copy stays the same.
+        const request_options extras{
+            .token = request.item == 0 ? &seen : nullptr, .preferred = request.source.node, .shard = shard};
+        net::task<result<operation_reply>> asking =
+            raw_keyspace::of(space_).call_raw(operation_, operation_kind::query, {}, crdt::encode(request),
+                                              consistency_level::local, backup_timeout, extras);
+        const result<operation_reply> answer = co_await std::move(asking);
+        const result<item_reply> reply = decode_reply<item_reply>(answer);
+        if (!reply) {
+            co_return result<>(reply);
         }
-        cursor = page.value.next;
-    } while (cursor != 0);
+        const std::span<const std::byte> item = std::as_bytes(std::span(reply.value.second));
+        if (item.empty()) {
+            ++misses;
+            continue;
+        }
+        co_await out.add(item);
+        if (static_cast<backup_item>(item.front()) == backup_item::shard_end) {
+            co_return result<>();
+        }
+        request.source = reply.value.first;
+        ++request.item;
+        misses = 0;
+    }
+    co_return result<>::rejected(errc::interrupted, "its copies kept failing while they were saved");
 }
 
-net::task<std::size_t> keyspace_backup::save_some(std::span<const std::string> keys, consistency_level level,
-                                                  replication::detail::backup_writer& out, backup_run& run) {
-    causal_token* const seen = level.is_local() ? nullptr : &run.seen;
-    const std::uint32_t shard = space_.shard_of(keys.front());
-    crdt::byte_writer argument;
-    std::size_t asked = 0;
-    while (asked < keys.size() && argument.size() < replication::detail::backup_item_bytes / 4) {
-        argument.write_string(keys[asked++]);
+operation_effect keyspace_backup::serve(const operation_call& input) {
+    const auto request = crdt::decode<item_request>(input.argument);
+    shard* const copy =
+        request.shard < shards() ? raw_keyspace::of(space_).serving_copy(request.shard) : nullptr;
+    if (copy == nullptr || &copy->objects() != &input.objects) {
+        throw_error(errc::invalid_request, "expected a request for the shard that it was sent to");
     }
-    const request_options extras{.token = seen, .shard = shard};
-    net::task<result<operation_reply>> request = raw_keyspace::of(space_).call_raw(
-        fetch_, operation_kind::query, {}, argument.take(), level, backup_timeout, extras);
-    const result<operation_reply> fetched = co_await std::move(request);
-    expect_shard_answer(fetched, space_, shard);
-    crdt::byte_reader in(fetched.value.value);
-    const std::size_t handled = in.read_varint(asked, "a number of keys");
-    if (handled == 0) {
-        throw_error(errc::protocol_violation, "writing a backup: expected a reply with at least one key");
+    const auto take_item = [&](served_pass& from) {
+        const std::vector<std::byte> item = from.objects.next(*copy, loop_.now());
+        from.last.assign(reinterpret_cast<const char*>(item.data()), item.size());
+    };
+    auto found = passes_.find(request.caller);
+    if (request.item == 0 && (found == passes_.end() || found->second.number != request.pass)) {
+        served_pass begun{request.pass, shard_export(*copy, request.caller, loop_.now())};
+        take_item(begun);
+        found = passes_.insert_or_assign(request.caller, std::move(begun)).first;
     }
-    const auto large = crdt::read_value<large_objects>(in);
-    const std::span<const std::byte> objects = in.read_raw(in.remaining());
-    co_await out.add(replication::detail::backup_item::objects, objects);
-    const object_home home{catalog_.keyspaces.at(space_.options().name).get(), shard};
-    for (const auto& each : large) {
-        co_await run.parts.save(home, each.first, each.second, out, seen);
+    item_reply reply{copy->self(), {}};
+    // Several copies may have begun the pass, but the caller goes on with one of them.
+    if (found != passes_.end() && found->second.number == request.pass &&
+        (request.item == 0 || request.source == copy->self())) {
+        served_pass& pass = found->second;
+        if (request.item == pass.item + 1 && !pass.objects.is_done() &&
+            pass.objects.is_valid(*copy, loop_.now())) {
+            take_item(pass);
+            ++pass.item;
+        }
+        reply.second = request.item == pass.item ? pass.last : "";
     }
-    co_return handled;
-}
-
-void keyspace_backup::plan(const replication::detail::saved_object& saved,
-                           replication::detail::restore_run& run) {
-    run.shards[space_.options().name].insert(space_.shard_of(saved.key));
-}
-
-result<object_home> keyspace_backup::home_of(const saved_object& saved) {
-    return result<object_home>::ok(
-        {catalog_.keyspaces.at(space_.options().name).get(), space_.shard_of(saved.key)});
-}
-
-net::task<> keyspace_backup::restore(std::span<const std::byte> objects,
-                                     replication::detail::restore_run& run) {
-    // The backup may be from a keyspace with another number of shards.
-    std::map<std::uint32_t, crdt::byte_writer> shards;
-    for (crdt::byte_reader in(objects); in.remaining() > 0;) {
-        const auto each = replication::detail::saved_object::read(in);
-        each.write(shards[space_.shard_of(each.key)]);
-    }
-    for (const auto& each : shards) {
-        const std::function<net::task<>()> attempt = [&] {
-            return restore_shard(each.first, each.second.bytes(), run);
-        };
-        co_await retry_while_full(attempt);
-    }
-}
-
-net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const std::byte> objects,
-                                           replication::detail::restore_run& run) {
-    // The token makes the write wait for the keys that clients have written since the restore began.
-    const request_options extras{.token = &run.seen, .shard = shard};
-    const shard_list only(1, shard);
-    const result<shard_list> heard =
-        co_await space_.read_barrier(only, consistency_level::majority, backup_timeout, &run.seen);
-    heard.throw_if_failed();
-    crdt::byte_writer argument;
-    run.rules.write(argument);
-    argument.write_raw(objects);
-    net::task<result<operation_reply>> request = raw_keyspace::of(space_).call_raw(
-        restore_, restoring_operation, {}, argument.take(), consistency_level::local, backup_timeout, extras);
-    const result<operation_reply> written = co_await std::move(request);
-    expect_shard_answer(written, space_, shard);
-    crdt::byte_reader in(written.value.value);
-    add_counts(run.counts, read_counts(in));
+    return {.value = crdt::encode(reply)};
 }
 
 } // namespace phoenix::replication::detail

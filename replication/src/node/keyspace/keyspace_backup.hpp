@@ -1,28 +1,29 @@
-// Saves and restores the objects of a keyspace through ordinary requests, so that it does not matter where they are.
+// Saves the shards of a keyspace, each from one of its copies, which may be on any node.
+//
+// The node that writes the backup asks for one item after the other. A request may be repeated, or reach another
+// replica, so it names the copy and the number of the item. The copy keeps its last answer.
 #pragma once
 
 #include <phoenix/replication/keyspace.hpp>
 
 #include "node/backup/backup_catalog.hpp"
-#include "node/backup/object_parts.hpp"
+#include "node/backup/shard_export.hpp"
 
 #include <cstddef>
 #include <cstdint>
-#include <span>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::detail {
 
-class keyspace_shards final : public replication::detail::shard_access {
+class keyspace_backup final : public backed_up_keyspace {
 public:
-    /// Defines the operation of the replicas. Both arguments must outlive the node's run().
-    keyspace_shards(keyspace& space, replication::detail::backup_catalog& catalog);
+    /// Defines the operation of the replicas. `owner` and `space` must outlive the node's run().
+    keyspace_backup(net::loop& owner, node_id self, keyspace& space);
 
-    [[nodiscard]] shard_list all() const override { return space_.shards_with({}); }
-
-    [[nodiscard]] bool has_leaving_copies() const override { return space_.status().leaving > 0; }
+    [[nodiscard]] std::uint32_t shards() const noexcept override { return space_.options().shards; }
 
     [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, consistency_level wanted,
                                                              net::nanoseconds timeout,
@@ -30,49 +31,50 @@ public:
         return space_.read_barrier(std::move(shards), wanted, timeout, token);
     }
 
-    [[nodiscard]] net::task<result<shard_list>> write_barrier(shard_list shards, consistency_level wanted,
-                                                              net::nanoseconds timeout,
-                                                              causal_token* token) override {
-        return space_.write_barrier(std::move(shards), wanted, timeout, token);
+    [[nodiscard]] net::task<result<>> save(std::uint32_t shard, causal_token& seen,
+                                           backup_writer& out) override;
+
+    [[nodiscard]] bool has_opened_everywhere() const override {
+        return raw_keyspace::of(space_).has_opened_everywhere();
     }
 
-    [[nodiscard]] net::task<std::vector<std::byte>> ask(std::uint32_t shard, part_request kind,
-                                                        std::vector<std::byte> argument, causal_token* token,
-                                                        node_id preferred) override;
-
 private:
+    struct item_request {
+        void write(crdt::byte_writer& out) const;
+        [[nodiscard]] static item_request read(crdt::byte_reader& in);
+
+        node_id caller;
+        std::uint32_t shard;
+        /// A random number for each attempt to save the shard.
+        std::uint64_t pass;
+        /// Counts from 0.
+        std::uint64_t item = 0;
+        /// The copy that has sent the first item.
+        crdt::replica_id source = {};
+    };
+
+    /// The copy that answers, and the item. That is empty if this copy does not have the pass.
+    using item_reply = std::pair<crdt::replica_id, std::string>;
+
+    struct served_pass {
+        std::uint64_t number;
+        shard_export objects;
+        /// The number of the last item, and its bytes.
+        std::uint64_t item = 0;
+        std::string last = {};
+    };
+
+    /// Fails with errc::interrupted if the pass is lost, so that the shard must be saved anew.
+    [[nodiscard]] net::task<result<>> try_to_save(std::uint32_t shard, causal_token& seen,
+                                                  backup_writer& out);
     [[nodiscard]] operation_effect serve(const operation_call& input);
 
+    net::loop& loop_;
+    const node_id self_;
     keyspace& space_;
-    part_server parts_;
     const std::uint64_t operation_;
-};
-
-class keyspace_backup final : public replication::detail::backup_section {
-public:
-    /// Defines the operations of the replicas. Both arguments must outlive the node's run().
-    keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog);
-
-    [[nodiscard]] net::task<> save(replication::detail::backup_writer& out,
-                                   replication::detail::backup_run& run) override;
-    void plan(const replication::detail::saved_object& saved, replication::detail::restore_run& run) override;
-    [[nodiscard]] result<object_home> home_of(const saved_object& saved) override;
-    [[nodiscard]] net::task<> restore(std::span<const std::byte> objects,
-                                      replication::detail::restore_run& run) override;
-
-private:
-    [[nodiscard]] net::task<> save_shard(std::uint32_t shard, consistency_level level, backup_writer& out,
-                                         backup_run& run);
-    /// Saves the first keys, which must be in one shard, and returns their number.
-    [[nodiscard]] net::task<std::size_t> save_some(std::span<const std::string> keys, consistency_level level,
-                                                   replication::detail::backup_writer& out, backup_run& run);
-    [[nodiscard]] net::task<> restore_shard(std::uint32_t shard, std::span<const std::byte> objects,
-                                            replication::detail::restore_run& run);
-
-    replication::detail::backup_catalog& catalog_;
-    keyspace& space_;
-    const std::uint64_t fetch_;
-    const std::uint64_t restore_;
+    /// By the caller. A caller saves one shard at a time, so its next pass frees this one.
+    std::map<node_id, served_pass> passes_;
 };
 
 } // namespace phoenix::replication::detail

@@ -23,12 +23,10 @@ keyspace& node::open_keyspace(const keyspace_options& layout) {
         services_->visit_shards = std::bind_front(&keyspace_service::visit_shards, added.get());
     }
     keyspace& opened = services_->keyspaces->add_keyspace(layout);
-    services_->backups.keyspaces[layout.name] =
-        std::make_unique<detail::keyspace_shards>(opened, services_->backups);
-    // Clients and backups reach the cells of fields only through the fields.
+    impl_->backups().keyspaces[layout.name] =
+        std::make_unique<detail::keyspace_backup>(impl_->loop(), self().node, opened);
+    // Clients reach the cells of fields only through the fields.
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
-        services_->backups.spaces[layout.name] =
-            std::make_unique<detail::keyspace_backup>(opened, services_->backups);
         detail::clients_of(*impl_).add_keyspace(layout.name,
                                                 std::make_unique<detail::keyspace_clients>(opened));
     }

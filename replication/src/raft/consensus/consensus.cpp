@@ -729,7 +729,7 @@ void consensus::lead(net::monotonic_time now) {
     role_ = raft::role::leader;
     contradicted_.reset();
     set_leader(self());
-    leading_.emplace(log_, options_, out_, cause_, timer_.promise(), now);
+    leading_.emplace(log_, options_, out_, cause_, timer_.promise(), now, time_min_);
 }
 
 void consensus::follow(net::monotonic_time now, term present, const member_id& leader) {

@@ -112,6 +112,9 @@ public:
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.
     void set_unfit(bool is_unfit) noexcept { is_unfit_ = is_unfit; }
 
+    /// Sets the least entry::time with which this member begins a term as the leader.
+    void raise_time(std::chrono::microseconds least) noexcept { time_min_ = least; }
+
     /// Returns true if a snapshot from last_leader() contradicts committed entries. It must not be installed then.
     [[nodiscard]] bool disputes(net::monotonic_time now, const snapshot_point& point);
 
@@ -252,6 +255,7 @@ private:
     net::monotonic_time vote_written_at_;
     /// How long the last vote took to become durable.
     net::nanoseconds vote_write_time_{0};
+    std::chrono::microseconds time_min_{0};
     /// The reason for the next election that this member starts.
     election_cause cause_ = election_cause::no_leader_known;
     /// True if the leader has announced that it is pausing its heartbeats.

@@ -17,8 +17,8 @@ constexpr net::nanoseconds leader_disk_timeout = std::chrono::seconds(1);
 } // namespace
 
 leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
-                       net::nanoseconds promise, net::monotonic_time now)
-    : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
+                       net::nanoseconds promise, net::monotonic_time now, std::chrono::microseconds time_min)
+    : log_(log), options_(options), out_(out), began_(now), time_before_(std::max(log.last_time(), time_min)),
       first_(log.last().next()), rounds_(promise / 100 * (100 - options.clock_drift_percent)),
       heartbeat_due_(now), worked_at_(now), awake_since_(now),
       preference_due_(net::later(now, 10 * options.election_timeout)) {

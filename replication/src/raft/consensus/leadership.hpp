@@ -27,7 +27,7 @@ public:
     /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this
     /// object. `promise` is the time for which a member that has heard from the leader elects no other.
     leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
-               net::nanoseconds promise, net::monotonic_time now);
+               net::nanoseconds promise, net::monotonic_time now, std::chrono::microseconds time_min);
 
     // --- Requests. `from` is the member that receives the answer, if one is needed.
 
@@ -126,7 +126,7 @@ private:
     const raft_options& options_;
     outbox& out_;
     const net::monotonic_time began_;
-    /// entry::time of the last entry from earlier terms.
+    /// entry::time of the last entry from earlier terms, or consensus::raise_time() if that is later.
     const std::chrono::microseconds time_before_;
     /// The index of the no-op that began the term. Reads and membership changes wait until it is committed.
     const log_index first_;

@@ -19,8 +19,8 @@ constexpr std::size_t sessions_max = 1000;
 constexpr std::size_t settled_max = 65'536;
 constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 
-/// Identifies the layout of the first part of a snapshot: "PHXRAFT2".
-constexpr std::uint64_t applied_state_format = 0x3254'4641'5258'4850;
+/// Identifies the layout of the first part of a snapshot: "PHXRAFT3".
+constexpr std::uint64_t applied_state_format = 0x3354'4641'5258'4850;
 
 /// The first byte of a fence's result.
 enum class verdict : std::uint8_t { applied, prevented, expired };
@@ -163,6 +163,10 @@ std::optional<operation_effect> applied_state::execute(const entry& next) {
     } else if (next.kind >= first_group_kind && version_ < versions_.oldest) [[unlikely]] {
         set_version(version_); // throws
     }
+    if (is_from_backup_) [[unlikely]] {
+        machine_.end_leases();
+        is_from_backup_ = false;
+    }
     machine_.pass_time(time_);
     if (next.kind == begin_session_entry || next.kind == end_session_entry) {
         crdt::byte_reader in(next.data.bytes());
@@ -294,8 +298,8 @@ void applied_state::keep(const operation_id& which, kept_verdict verdict) {
 
 class applied_state::open_snapshot final : public snapshot_parts {
 public:
-    explicit open_snapshot(applied_state& of) : owner_(&of) {
-        of.write(first_);
+    open_snapshot(applied_state& of, bool is_for_backup) : owner_(&of) {
+        of.write(first_, is_for_backup);
         rest_ = of.machine_.stream_parts();
         of.snapshots_.push_back(this);
     }
@@ -335,7 +339,7 @@ applied_state::applied_state(state_machine& machine)
     for (std::uint32_t version = versions_.latest; version >= versions_.oldest; --version) {
         set_version(version);
         initial_.clear();
-        open_snapshot parts(*this);
+        open_snapshot parts(*this, false);
         for (crdt::byte_writer next; parts.write_next(next), next.size() > 0;) {
             initial_.push_back(next.take());
         }
@@ -350,7 +354,11 @@ applied_state::~applied_state() {
 }
 
 std::unique_ptr<snapshot_parts> applied_state::snapshot() {
-    return std::make_unique<open_snapshot>(*this);
+    return std::make_unique<open_snapshot>(*this, is_from_backup_);
+}
+
+std::unique_ptr<snapshot_parts> applied_state::snapshot_for_backup() {
+    return std::make_unique<open_snapshot>(*this, true);
 }
 
 void applied_state::restore(std::span<const std::byte> part, bool is_first) {
@@ -370,11 +378,20 @@ void applied_state::reset() {
     version_ = 1;
 }
 
-void applied_state::write(crdt::byte_writer& out) const {
+void applied_state::write(crdt::byte_writer& out, bool is_for_backup) const {
     out.write_varint(index_.value);
     out.write_varint(static_cast<std::uint64_t>(time_.count()));
     out.write_fixed64(applied_state_format);
     out.write_varint(machine_.snapshot_version());
+    crdt::write_value(out, is_for_backup);
+    if (!is_for_backup) {
+        write_sessions(out);
+    }
+    const crdt::byte_writer::marking_defaults scope(out);
+    machine_.snapshot(out);
+}
+
+void applied_state::write_sessions(crdt::byte_writer& out) const {
     out.write_varint(sessions_.size());
     for (const auto& [id, each] : sessions_) {
         out.write_fixed64(id);
@@ -392,8 +409,6 @@ void applied_state::write(crdt::byte_writer& out) const {
         out.write_varint(each.settled.value);
         write_result(out, each.result.index, each.result.bytes);
     }
-    const crdt::byte_writer::marking_defaults scope(out);
-    machine_.snapshot(out);
 }
 
 void applied_state::read(crdt::byte_reader& in) {
@@ -408,6 +423,15 @@ void applied_state::read(crdt::byte_reader& in) {
     settled_.clear();
     settled_order_.clear();
     settled_bytes_ = 0;
+    is_from_backup_ = crdt::read_value<bool>(in);
+    if (!is_from_backup_) {
+        read_sessions(in);
+    }
+    machine_.entry_index_ = index_;
+    machine_.restore(in);
+}
+
+void applied_state::read_sessions(crdt::byte_reader& in) {
     constexpr std::size_t session_bytes_min = 11;
     constexpr std::size_t result_bytes_min = 3;
     for (std::size_t left = in.read_count(session_bytes_min, "sessions"); left > 0; --left) {
@@ -431,8 +455,6 @@ void applied_state::read(crdt::byte_reader& in) {
         }
         keep(which, std::move(made));
     }
-    machine_.entry_index_ = index_;
-    machine_.restore(in);
 }
 
 } // namespace phoenix::replication::raft

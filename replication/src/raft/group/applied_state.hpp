@@ -158,6 +158,12 @@ public:
     /// state_machine::snapshot(). After the next restore(), reading the snapshot throws errc::unavailable.
     [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot();
 
+    /// Like snapshot(), but the result has no sessions, and a state that is restored from it is_from_backup().
+    [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot_for_backup();
+
+    /// True until the next entry, which first calls state_machine::end_leases() on all members.
+    [[nodiscard]] bool is_from_backup() const noexcept { return is_from_backup_; }
+
     /// Restores a part of a snapshot. The first part replaces everything. Throws crdt::decode_error, and the
     /// exceptions of the state machine.
     void restore(std::span<const std::byte> part, bool is_first);
@@ -184,7 +190,9 @@ private:
         [[nodiscard]] bool can_follow(std::uint64_t predecessor) const noexcept;
     };
 
-    void write(crdt::byte_writer& out) const;
+    void write(crdt::byte_writer& out, bool is_for_backup) const;
+    void write_sessions(crdt::byte_writer& out) const;
+    void read_sessions(crdt::byte_reader& in);
     void read(crdt::byte_reader& in);
     void begin_session(std::uint64_t id);
     /// Throws errc::unsupported_format if the machine lacks this version.
@@ -199,6 +207,7 @@ private:
     const version_range versions_;
     std::uint32_t version_ = 1;
     std::array<std::uint64_t, 2> encodings_{};
+    bool is_from_backup_ = false;
     log_index index_;
     std::chrono::microseconds time_{0};
     std::map<std::uint64_t, session> sessions_;

@@ -78,8 +78,7 @@ net::task<std::string> bootstrap::advance() {
         // A peer has started the promised group, so all initial members had made that promise. This node must start,
         // too: the group may need its vote to elect a first leader.
         if (group_.promised.has(context_.self) && answer.cluster_id == group_.promised.cluster_id) {
-            start_group();
-            co_return std::string();
+            co_return co_await start_group();
         }
         if (answer.has_group) {
             holders_.insert(node_id(node));
@@ -106,8 +105,7 @@ net::task<std::string> bootstrap::advance() {
             co_return fmt::format("node {} has not agreed yet. If this lasts, see its log", node);
         }
     }
-    start_group();
-    co_return std::string();
+    co_return co_await start_group();
 }
 
 std::string bootstrap::suspicion(const survey& peers) const {
@@ -179,10 +177,14 @@ net::task<std::string> bootstrap::promise(configuration first) {
     co_return std::string();
 }
 
-void bootstrap::start_group() {
+net::task<std::string> bootstrap::start_group() {
     PHOENIX_ASSERT(!group_.has_data() && group_.promised.has(context_.self),
                    "a node starts only the group that it has promised, and overwrites no vote or entry",
                    group_.core().vote().term.value, group_.promised.cluster_id);
+    if (std::optional<saved_group> saved = context_.saved(group_.name())) {
+        net::task<> starting = snapshots_.start_from(*std::move(saved), group_.promised);
+        co_return co_await failure_of(std::move(starting));
+    }
     saved_state first;
     first.vote.term = term(1);
     first.entries.push_back({term(1), {}, entry_kind::configuration, group_.promised.encoded()});
@@ -194,6 +196,7 @@ void bootstrap::start_group() {
                       fmt::format("group {} was bootstrapped by the nodes 1 to {}", group_.name(),
                                   group_.promised.all().size()),
                       {{"node", context_.self.node}, {"group", group_.name()}});
+    co_return std::string();
 }
 
 } // namespace phoenix::replication::raft

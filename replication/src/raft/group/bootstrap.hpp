@@ -6,7 +6,8 @@
 // 1. An initial member *promises* a configuration once all initial members see the same one, and no node reports the
 //    group. The promise is on disk before the initial member tells anyone.
 // 2. An initial member starts the group once all initial members have made the same promise, or one of them has started
-//    it. All of them write the same first log entry, so it does not matter which ones get that far before a crash.
+//    it. All of them write the same first log entry, or the same snapshot from a backup. So it does not matter which
+//    ones get that far before a crash.
 // 3. If a disk is lost in between, the others replace their promise as in step 1, but only if the lost disks were no
 //    majority of the voters. The remaining disks do not have the group, so it has never committed anything.
 //
@@ -17,6 +18,7 @@
 #include <phoenix/net/task.hpp>
 
 #include "raft/group/hosted_group.hpp"
+#include "raft/group/snapshot_store.hpp"
 #include "raft/group/survey.hpp"
 #include "raft/log/shared_log.hpp"
 
@@ -34,9 +36,9 @@ namespace phoenix::replication::raft {
 
 class bootstrap {
 public:
-    /// `log` is null if the node has no directory. Both arguments must outlive this object.
-    bootstrap(hosted_group& group, shared_log* log) noexcept
-        : group_(group), context_(group.context()), log_(log) {}
+    /// `log` is null if the node has no directory. All arguments must outlive this object.
+    bootstrap(hosted_group& group, snapshot_store& snapshots, shared_log* log) noexcept
+        : group_(group), context_(group.context()), snapshots_(snapshots), log_(log) {}
 
     /// Runs until this node has the group. Precondition: the node is an initial member.
     [[nodiscard]] net::task<> run();
@@ -50,10 +52,12 @@ private:
     [[nodiscard]] std::string disagreement(const survey& peers, const configuration& first) const;
     /// Returns the reason if the promise cannot be saved.
     [[nodiscard]] net::task<std::string> promise(configuration first);
-    void start_group();
+    /// Returns the reason if the state from a backup cannot be saved.
+    [[nodiscard]] net::task<std::string> start_group();
 
     hosted_group& group_;
     service_context& context_;
+    snapshot_store& snapshots_;
     shared_log* const log_;
     /// The nodes whose latest answer has reported the group, even if their links have ended since.
     std::set<node_id> holders_;

@@ -21,7 +21,7 @@ namespace phoenix::replication::raft {
 group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& work, log_index incoming,
                            std::function<void()> schedule)
     : group_(group), log_(log), work_(work), schedule_(std::move(schedule)), store_(group, log, work),
-      sender_(group, store_, work), receiver_(group, store_, work, incoming), bootstrap_(group, log) {
+      sender_(group, store_, work), receiver_(group, store_, work, incoming), bootstrap_(group, store_, log) {
     group_.start(*this, log_ != nullptr ? log_->take(group_.id()) : saved_state());
     if (log_ != nullptr) {
         log_->track(group_.id(), group_.core());

@@ -47,6 +47,10 @@ void hosted_group::start(group_host& host, saved_state before) {
     was_member_ = false;
     core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
                   started_at_);
+    if (const std::optional<saved_group> saved = context_.saved(name_)) {
+        // The deadlines in a backup keep running until it is restored.
+        core_->raise_time(saved->time + saved->age);
+    }
     logged_until_ = core_->log().last();
     readable_from_ = log_index();
     if (replays_at_start) {

@@ -195,7 +195,8 @@ public:
 
     /// See group::is_readable().
     [[nodiscard]] bool is_readable() const noexcept {
-        return is_running() && !is_restoring_ && readable_from_ && state_.index() >= *readable_from_;
+        return is_running() && !is_restoring_ && readable_from_ && state_.index() >= *readable_from_ &&
+               !state_.is_from_backup();
     }
 
     /// True if this node was a member, and gets no further entries.

@@ -238,8 +238,8 @@ net::task<> raft_service::until_needed() {
 }
 
 net::task<> raft_service::run_groups() {
-    if (!options().directory.empty()) {
-        // The node first checks that this release can read its directory. Otherwise, no file may change.
+    if (!options().directory.empty() || context_->find_saved) {
+        // The node first checks that this release can read its directory and its backup. Otherwise, no file may change.
         co_await context_->cluster.until_tick();
     }
     if (!options().parent.empty()) {
@@ -344,16 +344,32 @@ net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanos
         }
         taken.failure = current ? "" : to_string(current);
     }
-    taken.parts = group.state().snapshot();
-    taken.last = group.applied();
+    taken.records = std::make_unique<snapshot_encoder>(group.point(), group.state().snapshot_for_backup());
     co_return taken;
 }
 
-std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine) {
-    return [state = std::make_shared<applied_state>(machine),
-            is_first = true](std::span<const std::byte> part) mutable {
-        state->restore(part, std::exchange(is_first, false));
-    };
+void raft_service::restore_from(saved_group_finder find) {
+    context_->find_saved = std::move(find);
+}
+
+net::task<> raft_service::until_restored(std::string name, log_index last) {
+    const std::uint64_t id = crdt::bytes_hash(name);
+    for (;;) {
+        hosted_group* const group = groups_.contains(id) ? groups_.at(id).get() : nullptr;
+        // A later entry shows that a majority has the saved state, so no empty member can replace it.
+        if (group != nullptr && group->applied() > last) {
+            co_return;
+        }
+        if (group != nullptr && group->is_running() && !group->has_data() && group->voters_wanted == 0) {
+            survey peers(*group);
+            std::string obstacle;
+            co_await peers.complete(&obstacle);
+            if (peers.find(&codec::raft_survey::has_group) != 0 && group->promised.cluster_id == 0) {
+                co_return;
+            }
+        }
+        co_await net::sleep_for(survey_interval);
+    }
 }
 
 // --- Joining and leaving.

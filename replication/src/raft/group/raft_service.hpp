@@ -21,7 +21,9 @@
 #include "base/builtin_protocol.hpp"
 #include "cluster/format_catalog.hpp"
 #include "raft/group/member_plan.hpp"
+#include "raft/group/saved_group.hpp"
 #include "raft/group/service_settings.hpp"
+#include "raft/log/snapshot_stream.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -40,18 +42,12 @@ class service_context;
 
 struct group_snapshot {
     /// Null if no linked node has the group, or if it has chosen members and this node is not among them.
-    std::unique_ptr<snapshot_parts> parts;
+    std::unique_ptr<snapshot_encoder> records;
     /// In the second case, a node that has the group; otherwise 0.
     node_id holder = 0;
-    /// The last entry that the state includes.
-    log_index last;
-    /// Not empty if committed entries may follow `last`: this node cannot apply them, or reaches no majority.
+    /// Not empty if committed entries may follow the state: this node cannot apply them, or reaches no majority.
     std::string failure;
 };
-
-/// Returns a function that restores `machine` from the parts of a group_snapshot, one part in each call. The function
-/// throws crdt::decode_error and the errors of the machine, and must not outlive it.
-[[nodiscard]] std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine);
 
 class raft_service final : public builtin_protocol {
 public:
@@ -104,6 +100,14 @@ public:
     /// Returns the state of an open group, with all commands that were committed before the call unless
     /// group_snapshot::failure is set. Throws errc::unavailable.
     [[nodiscard]] net::task<group_snapshot> snapshot_of(std::string name, net::nanoseconds timeout);
+
+    /// Makes this node bootstrap groups from their saved states. Call it before run(). `find` is not called before the
+    /// node's first tick.
+    void restore_from(saved_group_finder find);
+
+    /// Waits until a group is open, and has gone on from the entry `last` of its saved state. If this node is no
+    /// member, it is enough that a linked node has the group.
+    [[nodiscard]] net::task<> until_restored(std::string name, log_index last);
 
     /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().
     [[nodiscard]] net::task<> bootstrap_groups(std::string_view skipped, net::nanoseconds timeout);

@@ -11,6 +11,7 @@
 #include "raft/group/cluster_view.hpp"
 #include "raft/group/peer_links.hpp"
 #include "raft/group/relay_routes.hpp"
+#include "raft/group/saved_group.hpp"
 #include "raft/group/service_settings.hpp"
 
 #include <algorithm>
@@ -56,6 +57,13 @@ public:
 
     /// Set if the directory was separated from another cluster: the disk id that it had there, or 0.
     std::optional<std::uint64_t> former_disk;
+
+    /// See raft_service::restore_from(). May be empty.
+    saved_group_finder find_saved;
+
+    [[nodiscard]] std::optional<saved_group> saved(const std::string& name) const {
+        return find_saved ? find_saved(name) : std::nullopt;
+    }
 
     /// Returns the alarm for `was_contradicted`.
     [[nodiscard]] std::string describe_loss() const {

@@ -68,6 +68,25 @@ namespace {
     }
 }
 
+/// The records of a saved group, at a new position.
+class restored_records final : public record_source {
+public:
+    restored_records(const snapshot_point& point, std::unique_ptr<record_source> rest)
+        : first_(first_snapshot_record(point)), rest_(std::move(rest)) {}
+
+    [[nodiscard]] net::task<std::span<const std::byte>> next() override {
+        if (!std::exchange(has_begun_, true)) {
+            co_return std::span<const std::byte>(first_);
+        }
+        co_return co_await rest_->next();
+    }
+
+private:
+    const std::vector<std::byte> first_;
+    const std::unique_ptr<record_source> rest_;
+    bool has_begun_ = false;
+};
+
 } // namespace
 
 std::string snapshot_store::path() const {
@@ -263,9 +282,36 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
 
 // --- Bootstrapping.
 
+net::task<> snapshot_store::start_from(saved_group saved, configuration members) {
+    net::semaphore::permit permit = co_await busy_.acquire();
+    const auto is_needed = [this] {
+        return group_.is_running() && !group_.has_data();
+    };
+    saved_state first;
+    // A member without the backup would begin its log in term 1. That entry must not pass for the saved state.
+    first.vote.term = term(2);
+    first.snapshot = {saved.last, first.vote.term, saved.time, std::move(members)};
+    std::unique_ptr<record_source> records =
+        std::make_unique<restored_records>(first.snapshot, std::move(saved.records));
+    if (log_ != nullptr && is_needed()) {
+        [[maybe_unused]] const std::uint64_t bytes =
+            co_await write_records(&group_.context(), records.get(), path());
+        records = nullptr;
+    }
+    if (!is_needed()) {
+        co_return; // a snapshot file that is ahead of the state does no harm
+    }
+    group_.start(group_.host(), std::move(first));
+    if (log_ != nullptr) {
+        log_->append_checkpoint(group_.id());
+    }
+    work_.spawn(run_restore(std::move(permit), std::move(records), path()));
+    group_.wake();
+}
+
 net::task<> snapshot_store::found() {
     service_context& context = group_.context();
-    const net::semaphore::permit permit = co_await busy_.acquire();
+    std::optional<net::semaphore::permit> permit = co_await busy_.acquire();
     if (group_.has_data()) {
         throw_error(errc::invalid_request, "bootstrapping group " + group_.name() + ": it exists already");
     }
@@ -283,9 +329,20 @@ net::task<> snapshot_store::found() {
     if (!group_.is_running()) {
         throw_error(errc::unavailable, "bootstrapping group " + group_.name() + ": this node is stopping");
     }
-    group_.start(group_.host(), std::move(first));
-    if (log_ != nullptr) {
-        log_->append_checkpoint(group_.id());
+    if (std::optional<saved_group> saved = context.saved(group_.name())) {
+        permit.reset();
+        net::task<> starting = start_from(*std::move(saved), first.snapshot.members);
+        co_await std::move(starting);
+        // The state is restored once the store is free again.
+        permit = co_await busy_.acquire();
+        if (!group_.is_running() || group_.core().log().members() != first.snapshot.members) {
+            throw_error(errc::unavailable, "bootstrapping group " + group_.name() + ": it was interrupted");
+        }
+    } else {
+        group_.start(group_.host(), std::move(first));
+        if (log_ != nullptr) {
+            log_->append_checkpoint(group_.id());
+        }
     }
     group_.core().campaign(context.loop.now());
     group_.wake();

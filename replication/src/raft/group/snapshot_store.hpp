@@ -46,6 +46,10 @@ public:
     /// Bootstraps the group with this node as its only member.
     [[nodiscard]] net::task<> found();
 
+    /// Starts a new group from its state in a backup, unless this node gets the group from a leader meanwhile. All
+    /// members that do so have equal snapshots. Throws the errors of net::file.
+    [[nodiscard]] net::task<> start_from(saved_group saved, configuration members);
+
 private:
     [[nodiscard]] std::string path() const;
     [[nodiscard]] bool all_know(entry_kind kind) const;

@@ -95,7 +95,7 @@ void kv_machine::execute(const kv_step& step, const command& next, kv_reply& rep
         break;
     case kv_action::grant:
     case kv_action::claim: {
-        // With the revision as its id, a lease differs from all those of a group whose backup was restored.
+        // With the revision as its id, a lease differs from all those that a raise is meant to cover.
         const lease_id made = leases_.grant(next, kv_duration(step.number), lease_id{revision().value});
         reply = {kv_reply::verdict::granted, static_cast<std::uint64_t>(made)};
         if (step.action == kv_action::claim) {
@@ -161,6 +161,13 @@ void kv_machine::pass_time(std::chrono::microseconds now) {
     if (!changed_locks_.empty()) {
         hand_over_locks();
     }
+}
+
+void kv_machine::end_leases() {
+    while (const std::optional<lease_id> ended = leases_.pop_expired(std::chrono::microseconds::max())) {
+        end_lease(*ended, change_kind::removed);
+    }
+    changed_locks_.clear();
 }
 
 log_deadline kv_machine::next_deadline() const {

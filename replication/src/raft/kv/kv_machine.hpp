@@ -45,6 +45,7 @@ public:
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
     void validate(std::span<const std::byte> data) const override;
     void pass_time(std::chrono::microseconds now) override;
+    void end_leases() override;
     [[nodiscard]] log_deadline next_deadline() const override;
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
@@ -90,7 +91,7 @@ private:
 
     void on_restored(const std::string& key, const kv_value& value) override;
 
-    /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
+    /// Not 0 after a kv_action::raise. It never decreases.
     std::uint64_t revision_offset_ = 0;
     /// Has exactly the keys whose values name a lease.
     lease_table leases_;

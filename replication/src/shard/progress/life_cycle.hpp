@@ -20,6 +20,7 @@
 #include "shard/progress/start_evidence.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -63,9 +64,9 @@ public:
     [[nodiscard]] bool take_turn(net::monotonic_time now) noexcept;
 
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp;
-    /// for `unheard`, see start_evidence.hpp.
+    /// for `unheard`, see start_evidence.hpp. `may_open`, if it is set, can hold back a node that has caught up.
     bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false,
-                 std::string_view unheard = {});
+                 std::string_view unheard = {}, const std::function<bool()>& may_open = {});
 
     /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
     /// yet to be put into batches (shard/rejoin/uncovered_objects.hpp), and call leftovers_published() once they are.

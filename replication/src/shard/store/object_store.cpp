@@ -722,21 +722,6 @@ void object_store::remove(std::size_t index) {
     object.remove_all(self_, delta_of(object));
 }
 
-bool object_store::write_again(const stored_object& saved, const restore_step& step) {
-    const std::unique_ptr<tentative_change> trial = begin_restricted_change(saved.type(), saved.key());
-    const fixed_time now{wall_time(), stamp()};
-    unpacked_object& object = begin_change(saved.type(), saved.key(), nullptr);
-    const crdt::reclaimer::scope deferring(reclaimer_);
-    const notification<unpacked_object> at_end{*this, object};
-    const bool is_written = object.write_again(saved, now, self_, delta_of(object), step);
-    if (trial != nullptr) {
-        trial->commit();
-    }
-    // The saved deadline was not computed from this node's clock, so it needs no correction.
-    deadlines_.record(object, provisional_deadlines::none, {});
-    return is_written;
-}
-
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
     const crdt::reclaimer::scope deferring(reclaimer_);

@@ -79,11 +79,6 @@ public:
         }
     }
 
-    template <class Visitor>
-    void for_each_related_dot(const boxed_store& part, Visitor& visit) const {
-        detail::for_each_related_dot(get(), part.get(), visit);
-    }
-
     void join(const boxed_store& theirs, const detail::join_scope& scope, detail::dot_changes& changes) {
         if (box_ == nullptr && theirs.empty()) {
             return;

@@ -154,9 +154,6 @@ public:
             }
             return false;
         }
-        if (purpose == slice_purpose::backup && heap_bytes({.counts_garbage = false}) > unsliced_bytes_max) {
-            return true;
-        }
         return detail::nested_keys(store_) > unsliced_entries_max ||
                (context_.count() > unsliced_entries_max && detail::dot_walk::has_large_table(dot_finder()));
     }
@@ -164,9 +161,6 @@ public:
     [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
         requires requires(const Store& keyed) { keyed.nested_keys(); }
     {
-        if (cursor.purpose == slice_purpose::backup) {
-            return slice_for_backup(cursor);
-        }
         if constexpr (is_hashed_by_entry) {
             if (cursor.purpose == slice_purpose::hash) {
                 cursor.scan(store_.entries(), [&](const auto& each) {
@@ -292,25 +286,6 @@ private:
         Derived part;
         part.store_ = store_.restricted(detail::slot_map(context_, dots), dots);
         part.context_ = std::move(dots);
-        return part;
-    }
-
-    [[nodiscard]] Derived slice_for_backup(slice_cursor& cursor) const {
-        detail::dot_walk& walk = cursor.dots;
-        detail::dot_walk::step dots = walk.next_untaken(context_, cursor.count, dot_finder());
-        Derived part = part_with(std::move(dots.live));
-        detail::dot_collector related{context_, part.context_};
-        detail::for_each_related_dot(store_, part.store_, related);
-        related.found.insert(std::move(related.single), context_);
-        if (related.found.count() != part.context_.count()) {
-            part = part_with(std::move(related.found));
-        }
-        walk.add_taken(part.context_);
-        cursor.is_done = dots.is_last;
-        if (cursor.is_done && walk.taken().count() != count_all_live()) {
-            // Unlike a transfer, this includes the dots that garbage collection has dropped from the context meanwhile.
-            part.context_.join(walk.taken().without(live()));
-        }
         return part;
     }
 

@@ -87,14 +87,6 @@ public:
     /// Adds these changes to the last step. `live` has all live dots of the state.
     void add_missed(const causal_context& context, const causal_context& live, step& last) const;
 
-    /// Like next(), for a caller that adds dots of its own choice to each step, and passes the result to add_taken().
-    /// Returns none of the taken dots, and no removed ones.
-    [[nodiscard]] step next_untaken(const causal_context& context, std::size_t count, const finder& find);
-
-    void add_taken(const causal_context& live) { taken_.join(live); }
-
-    [[nodiscard]] const causal_context& taken() const noexcept { return taken_; }
-
     /// Returns exactly `count` live dots, except in the last step, which has fewer. The state must not change.
     [[nodiscard]] step next_live(const causal_context& context, std::size_t count, const finder& find);
 

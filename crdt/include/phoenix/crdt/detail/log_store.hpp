@@ -275,12 +275,6 @@ public:
         delta_.put(where, edit_.in_delta(minted), std::move(entry), edit_.delta);
     }
 
-    void append_all(const log_store& other, timestamp time) {
-        for (const timed_position& each : other.order_) {
-            append(other.slot_at(each), time);
-        }
-    }
-
     void trim(std::size_t kept) {
         while (mine_.size() > kept) {
             const timed_position oldest = *mine_.order_.begin();
@@ -317,9 +311,6 @@ public:
     timed_editor(editor edited, timestamp time) noexcept : editor_(edited), time_(time) {}
 
     void append(Entry entry) { editor_.append(std::move(entry), time_); }
-
-    /// Appends the entries of another log, with their unknown members.
-    void append_all(const log_store& other) { editor_.append_all(other, time_); }
 
     /// Removes the oldest entries, so that at most `kept` are left.
     void trim(std::size_t kept) { editor_.trim(kept); }

@@ -28,20 +28,6 @@ template <dot_store Store>
     }
 }
 
-/// Visits all dots of those values in `store` of which `part`, a result of restricted(), has some dots. A register, a
-/// counter and a log are one value each. The elements of a set are left out, since any one dot shows an element.
-template <dot_store Store, class Visitor>
-void for_each_related_dot(const Store& store, const Store& part, Visitor& visit) {
-    if (part.empty()) {
-        return;
-    }
-    if constexpr (requires { store.for_each_related_dot(part, visit); }) {
-        store.for_each_related_dot(part, visit);
-    } else {
-        store.for_each_dot(visit);
-    }
-}
-
 /// False if compact() cannot drop anything, whichever dots are stable. Takes constant time.
 template <dot_store Store>
 [[nodiscard]] bool may_compact(const Store& store) noexcept {

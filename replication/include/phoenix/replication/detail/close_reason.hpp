@@ -41,6 +41,7 @@ enum class close_reason : std::uint16_t {
     incompatible,           ///< the two sides have incompatible shapes or versions of some data
     banned,                 ///< one of the two nodes was removed for good, and still has its old data
     unequal_limits,         ///< the two members have different codec::limits
+    other_backup,           ///< one side is restoring a backup from which the other does not stem
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

@@ -171,6 +171,9 @@ public:
     /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
     [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
 
+    /// True if each replica of each shard has an open copy, whether it serves or not.
+    [[nodiscard]] bool has_opened_everywhere() const;
+
     /// Returns the companion of this node's copy, if the caller may carry out an operation there at once, in place of a
     /// call_raw() at the level `local` with the token `seen`. Otherwise returns null. The operation must not need
     /// operation_effect::awaits_disk. The result is valid until the caller is suspended.

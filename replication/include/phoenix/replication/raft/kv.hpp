@@ -8,7 +8,7 @@
 //   const subscription colors = settings.on_change("color", [](std::span<const raft::kv::event> events) { ... });
 //   const result<> done = co_await settings.with_lock("painter", "alice", 3s, paint);
 //
-// Each change has a revision: the index of its log entry, plus an offset if a backup from a longer log was restored.
+// Each change has a revision: the index of its log entry, plus an offset if an operator has raised the revisions.
 // Revisions are equal on all members, and only grow, even across deletions. A key has the revision of its last write.
 //
 // A time to live (TTL) and a lease run on the group's time, which stops while there is no leader: they may end late,

@@ -287,6 +287,7 @@ private:
 ///   leases_.renew(next, mine);                                      // in a later command, within 5 s
 ///   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
 ///   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
+///   void end_leases() override { leases_.expire(microseconds::max()); }
 ///
 /// A lease holds any number of keys, and releases all of them when it ends. Leases run on the group's time
 /// (command::time), so they never end early. A holder may rely on the lease's full length, counted from when the grant

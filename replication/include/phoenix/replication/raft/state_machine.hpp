@@ -170,6 +170,10 @@ public:
     /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
     virtual void pass_time(std::chrono::microseconds /*now*/) {}
 
+    /// Ends all leases and locks. Called once in a group that was restored from a backup, since their holders belong to
+    /// another cluster. Without it, they last until their deadlines.
+    virtual void end_leases() {}
+
     /// The index of the entry that is being applied, or else of the last one in the state. It is the same on all
     /// members, so pass_time() can use it to number its changes.
     [[nodiscard]] log_index entry_index() const noexcept { return entry_index_; }

@@ -450,10 +450,3 @@ private:
 };
 
 } // namespace phoenix::replication::agents::detail
-
-/// cell_type::write_part() writes the parts.
-template <class State>
-struct phoenix::replication::restore_traits<phoenix::replication::agents::detail::cell<State>> {
-    static constexpr bool has_parts =
-        agents::detail::expirable_field<State> && replication::detail::declares_parts<State>;
-};

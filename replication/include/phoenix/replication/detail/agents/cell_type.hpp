@@ -69,21 +69,10 @@ public:
     /// Empties a cell of the store. Throws like amend().
     virtual void remove(object_store& store, const stored_object& object) const = 0;
 
-    /// False if remove() begins a new generation.
-    [[nodiscard]] virtual bool is_removable() const noexcept = 0;
-
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
 
     /// Returns the cell's state, even if its deadline has passed.
     [[nodiscard]] virtual encoded_state state_of(const stored_object& object) const = 0;
-
-    /// See restore_traits.
-    [[nodiscard]] virtual bool has_parts() const noexcept = 0;
-
-    /// Adds the content of `saved`, an unpacked cell outside the store, to the cell with its key, and sets the deadline.
-    /// Throws like amend(). Precondition: has_parts().
-    virtual void write_part(object_store& store, const stored_object& saved, bool replaces,
-                            std::uint64_t deadline, write_time time) const = 0;
 };
 
 template <crdt::delta_crdt State>
@@ -141,36 +130,12 @@ public:
         }
     }
 
-    [[nodiscard]] bool is_removable() const noexcept override { return crdt::removable<State>; }
-
     [[nodiscard]] bool is_empty(encoded_view state) const override {
         return is_empty_state(decode_state<State>(state));
     }
 
     [[nodiscard]] encoded_state state_of(const stored_object& object) const override {
         return crdt::encode(cell_in(object).state());
-    }
-
-    [[nodiscard]] bool has_parts() const noexcept override { return restore_traits<cell<State>>::has_parts; }
-
-    [[gnu::cold]] void write_part([[maybe_unused]] object_store& store,
-                                  [[maybe_unused]] const stored_object& saved, [[maybe_unused]] bool replaces,
-                                  [[maybe_unused]] std::uint64_t deadline,
-                                  [[maybe_unused]] write_time time) const override {
-        if constexpr (restore_traits<cell<State>>::has_parts) {
-            store.edit<cell<State>>(saved.key(), [&](const typename cell<State>::editor& target) {
-                if (replaces) {
-                    target.delta.join(target.mine.remove_all(target.here));
-                }
-                target.change(store.wall_time(), deadline, time, [&](State& state, State& delta) {
-                    replication::detail::add_saved(store, state, target.here, delta, cell_in(saved).state());
-                });
-                // A part without content is no change, but the last one must still end the marker.
-                if (!target.mine.is_empty()) {
-                    target.set_deadline(deadline);
-                }
-            });
-        }
     }
 };
 

@@ -80,44 +80,6 @@ private:
         crdt_slot& slot_;
     };
 
-    class restoration final : public any_operation {
-    public:
-        restoration(crdt_slot& slot, encoded_view saved)
-            : any_operation(slot), saved_(decode_state<T>(saved)) {}
-
-    private:
-        void change(T& state, T& delta, const crdt::replica_id& writer) override {
-            replication::detail::write_again(this->slot_, state, writer, delta, saved_);
-            if constexpr (crdt::keeps_rights<T>) {
-                if (this->slot_.where() == tier::consensus) {
-                    take_all_rights(state, delta, writer);
-                }
-            }
-        }
-
-        /// No collector visits the group's state, so the saved rights would stay with their old holders. They pass
-        /// through another node id, since the writers of the group are no successive incarnations.
-        static void take_all_rights(T& state, T& delta, const crdt::replica_id& writer) {
-            const crdt::replica_id go_between{node_id(std::numeric_limits<std::int64_t>::max()),
-                                              writer.incarnation};
-            std::vector<crdt::held_rights> held;
-            state.find_rights(held);
-            for (const crdt::held_rights& each : held) {
-                delta.join(state.take_over(go_between, each.holder));
-            }
-            delta.join(state.take_over(writer, go_between));
-        }
-
-        T saved_;
-    };
-
-    [[nodiscard]] std::unique_ptr<field_operation> write_again([[maybe_unused]] encoded_view saved) override {
-        if constexpr (restorable<T>) {
-            return std::unique_ptr<field_operation>(new restoration(*this, saved));
-        }
-        return nullptr;
-    }
-
     void clear_local() override { local_ = T(); }
 
     [[nodiscard]] std::size_t local_memory() const override {

@@ -36,7 +36,7 @@ struct field_context;
 using encoded_value = std::string;
 
 /// The call that has written a plain value.
-enum class write_kind : std::uint8_t { set, update, resolve, restore };
+enum class write_kind : std::uint8_t { set, update, resolve };
 
 /// The conversions of a field's plain value, or of its encoded state if it is a CRDT.
 struct field_conversion {
@@ -91,8 +91,6 @@ struct field_definition {
     std::unique_ptr<const cell_type> cells;
     const object_type* stored = nullptr;
     value_rules values;
-    /// See restore_traits.
-    bool is_restore_idempotent = true;
     std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
                                              std::string_view agent) = nullptr;
 
@@ -262,10 +260,6 @@ public:
     /// Resolves a conflict in favour of one of its writes.
     [[nodiscard]] virtual net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
                                                    net::nanoseconds timeout);
-
-    /// Returns an update that replaces the value by that of a saved state; null if the type is not restorable. Throws
-    /// `refusal` and crdt::decode_error.
-    [[nodiscard]] virtual std::unique_ptr<field_operation> write_again(encoded_view saved) = 0;
 
     // --- Subscribers (field_watch.hpp).
 

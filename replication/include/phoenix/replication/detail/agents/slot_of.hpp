@@ -120,7 +120,6 @@ void define(field_definition& field) {
     };
     if constexpr (mergeable<T>) {
         field.cells.reset(new cell_type_of<T>());
-        field.is_restore_idempotent = replication::detail::is_restore_idempotent<T>();
     } else {
         field.values.has_semantics = traits_of<T>(false).has_semantics;
         field.values.initial = to_bytes(T());

@@ -182,9 +182,6 @@ protected:
 
 private:
     class decision;
-    class restoration;
-
-    [[nodiscard]] std::unique_ptr<field_operation> write_again(encoded_view saved) final;
 };
 
 template <crdt::byte_value T>

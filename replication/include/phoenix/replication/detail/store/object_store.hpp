@@ -144,11 +144,6 @@ public:
     /// Like the overload above, but takes the state of `copy`, which object_type::create() made and stage() filled.
     std::size_t restore(std::unique_ptr<unpacked_object> copy);
 
-    /// Writes the content and the deadline of `saved`, an unpacked object outside the store, as a new local change. They
-    /// replace those of the object with its key, as far as `step` says so. A type that cannot be removed is joined
-    /// instead. Throws like edit(). Returns false if the type is not `restorable`.
-    [[nodiscard]] bool write_again(const stored_object& saved, const restore_step& step);
-
     /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
     /// had anything new. Ignores a slice that `known`, an unpacked object, contains. Throws crdt::decode_error.
     bool stage(unpacked_object& copy, std::uint64_t type, const crdt::byte_source& slice,

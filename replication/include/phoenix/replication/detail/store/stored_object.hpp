@@ -38,35 +38,6 @@ public:
 /// The two writes of a fold (crdt::foldable).
 enum class fold_step : std::uint8_t { prepare, complete };
 
-/// The time of a write: the cluster time in microseconds since 1970, and a result of object_store::stamp().
-struct fixed_time {
-    std::uint64_t wall_us = 0;
-    crdt::timestamp issued = {};
-
-    [[nodiscard]] crdt::timestamp stamp() const noexcept { return issued; }
-};
-
-/// One write of a restore. A large object takes several.
-struct restore_step {
-    /// Until its last step, an object has a deadline in this range, which is its marker. It tells a later restore that
-    /// the object is incomplete, and this one that nobody has replaced it. A deadline reaches the disks and the other
-    /// nodes together with the data, which a record beside the object would not. The range is 1,000 seconds of the year
-    /// 2222, in cluster time.
-    static constexpr std::uint64_t markers_begin = 7'957'123'456'000'000;
-    static constexpr std::uint64_t markers_end = markers_begin + 1'000'000'000;
-
-    /// Returns a marker for any number, such as the time of a backup. Markers also differ as milliseconds. They are odd, like those deadlines of
-    /// fields that an update keeps.
-    [[nodiscard]] static constexpr std::uint64_t marker_for(std::uint64_t number) noexcept {
-        return markers_begin + number % (markers_end - markers_begin) / 1000 * 1000 + 1;
-    }
-
-    /// False if the step adds to the content of the earlier ones.
-    bool replaces = true;
-    /// The deadline that takes the place of the saved one; 0 in the last step.
-    std::uint64_t marker = 0;
-};
-
 /// The properties that packed objects share with their neighbours in memory (object_slabs.hpp).
 struct packed_kind {
     static constexpr std::size_t prefix_bytes_max = 16;
@@ -306,10 +277,6 @@ public:
 
     /// Adds the change to `effect` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;
-
-    /// See object_store::write_again(). Adds the change to `effect` if that is not null.
-    virtual bool write_again(const stored_object& saved, const fixed_time& now, const crdt::replica_id& here,
-                             object_delta* effect, const restore_step& step) = 0;
 
     // --- Packing.
 

@@ -73,43 +73,6 @@ struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
 template <class T>
 using stored_type = typename stored_type_of<T>::type;
 
-/// See type_registry.hpp.
-template <class T>
-struct restore_traits;
-
-template <>
-struct restore_traits<crdt::enable_wins_flag> {
-    static constexpr bool is_idempotent = true;
-
-    static void write(auto editor, const auto& saved) {
-        if (saved.is_enabled()) {
-            editor.enable();
-        }
-    }
-};
-
-template <class Entry>
-struct restore_traits<crdt::append_log<Entry>> {
-    static constexpr bool is_idempotent = false;
-    static constexpr bool has_parts = true;
-
-    static void write(auto editor, const auto& saved) { editor.append_all(saved); }
-};
-
-template <class Lattice>
-struct restore_traits<crdt::resettable<Lattice>> {
-    static constexpr bool is_idempotent = true;
-
-    static void write(auto editor, const auto& saved) {
-        // As a single write, the value could exceed the limit for values.
-        saved.for_each_write([&](const Lattice& delta) { editor.join(delta); });
-    }
-};
-
-/// A type that a restore can write. One that cannot be removed is joined with its saved state.
-template <class T>
-concept restorable = !crdt::removable<T> || requires { restore_traits<T>::is_idempotent; };
-
 namespace detail {
 
 /// Like crdt::edit(). If T has a `timed_editor`, passes that to `edit`, with the time of `clock.stamp()`.
@@ -120,54 +83,6 @@ void edit_with_clock(Clock& clock, T& state, const crdt::replica_id& here, T& de
     } else {
         crdt::edit(state, here, delta, std::forward<Edit>(edit));
     }
-}
-
-template <class T>
-[[nodiscard]] constexpr bool is_restore_idempotent() noexcept {
-    if constexpr (crdt::removable<T> && restorable<T>) {
-        return restore_traits<T>::is_idempotent;
-    }
-    return true;
-}
-
-/// The part of a stored_type that a restore writes.
-template <class T>
-struct restored_part : std::type_identity<T> {};
-
-template <class T>
-struct restored_part<crdt::expiring<T>> : std::type_identity<T> {};
-
-template <class T>
-concept declares_parts = requires { requires restore_traits<T>::has_parts; };
-
-/// True if a large state of this stored_type is saved and restored in the slices of crdt::slice_purpose::backup. That
-/// needs a deadline (restore_step). A type that is not `restorable` has an object_restorer, which sets one.
-template <class T, class Part = typename restored_part<T>::type>
-concept restored_in_parts = declares_parts<Part> && (expirable<T> || !restorable<Part>);
-
-/// Adds the content of `saved` to `state`, and joins the change into `delta`.
-template <restorable T, class Clock>
-void add_saved(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
-    if constexpr (!crdt::removable<T>) {
-        state.join(saved);
-        delta.join(saved);
-    } else if constexpr (has_editor<T>) {
-        edit_with_clock(clock, state, here, delta,
-                        [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
-    } else {
-        delta.join(restore_traits<T>::write(state, here, saved));
-    }
-}
-
-/// Like add_saved(), but first removes the content of `state`, if its type allows that.
-template <restorable T, class Clock>
-void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
-    if constexpr (crdt::removable<T>) {
-        if (!state.is_removed()) {
-            delta.join(state.remove_all(here));
-        }
-    }
-    detail::add_saved(clock, state, here, delta, saved);
 }
 
 } // namespace detail
@@ -334,8 +249,7 @@ public:
 
     [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const override {
         if constexpr (crdt::sliceable<T>) {
-            return (purpose != crdt::slice_purpose::backup || detail::restored_in_parts<T>) &&
-                   state_.is_large(purpose);
+            return state_.is_large(purpose);
         }
         return false;
     }
@@ -464,35 +378,6 @@ public:
         if constexpr (crdt::removable<T>) {
             change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, effect);
         }
-    }
-
-    [[gnu::cold]] bool write_again(const stored_object& saved, const fixed_time& now,
-                                   const crdt::replica_id& here, object_delta* effect,
-                                   [[maybe_unused]] const restore_step& step) override {
-        using part = typename detail::restored_part<T>::type;
-        if constexpr (restorable<part>) {
-            const T& whole = from(saved).state_;
-            change(
-                [&](T& state, T& delta) {
-                    if constexpr (std::is_same_v<part, T>) {
-                        detail::write_again(now, state, here, delta, whole);
-                    } else {
-                        // After a removal, update() writes the deadline `never`, which outlasts concurrent ones.
-                        if (step.replaces) {
-                            delta.join(state.remove_all(here));
-                        }
-                        state.update(here, now.wall_us, delta, [&](part& value, part& value_delta) {
-                            detail::add_saved(now, value, here, value_delta, whole.value());
-                        });
-                        const std::uint64_t wanted = step.marker != 0 ? step.marker : whole.deadline();
-                        if (wanted != state.deadline() && state.exists(now.wall_us)) {
-                            delta.join(state.expire_at(here, wanted));
-                        }
-                    }
-                },
-                effect);
-        }
-        return restorable<part>;
     }
 
     [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>

@@ -1,0 +1,142 @@
+#include "node/backup/shard_export.hpp"
+
+#include <phoenix/config.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <string_view>
+
+namespace phoenix::replication::detail {
+
+// An entry of a chunk has the id of its type, its key, its size plus 1, and its state. The size is 0 for a state that
+// fills the rest of the chunk, so that a huge value is encoded in place.
+
+namespace {
+
+/// A chunk of small objects is closed at this size. A restore joins one chunk in a turn of the loop.
+constexpr std::size_t export_chunk_bytes = 32UL * 1024;
+constexpr std::size_t export_piece_bytes = 2 * export_chunk_bytes;
+constexpr std::size_t export_visits_max = 4096;
+/// An object that takes more memory is sliced, even if it has few entries.
+constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
+/// A caller that has died keeps the copy from collecting garbage for this long.
+constexpr net::nanoseconds export_pause_max = std::chrono::minutes(1);
+
+[[nodiscard]] bool is_exported_in_slices(const stored_object& object) {
+    return !object.is_packed() && (object.is_large(crdt::slice_purpose::transfer) ||
+                                   object.heap_bytes({}) > export_unsliced_bytes_max);
+}
+
+} // namespace
+
+shard_export::shard_export(shard& copy, node_id caller, net::monotonic_time now)
+    : copy_(copy.self()), caller_(caller), valid_until_(net::later(now, export_pause_max)),
+      end_(copy.objects().indices()) {}
+
+bool shard_export::is_valid(const shard& copy, net::monotonic_time now) const noexcept {
+    return copy.self() == copy_ && !copy.is_loading() && now < valid_until_;
+}
+
+std::vector<std::byte> shard_export::next(shard& copy, net::monotonic_time now) {
+    PHOENIX_ASSERT(is_valid(copy, now) && !is_done_, "no garbage was collected during the pass", index_);
+    if (returned_ == chunk_.size() && index_ >= end_) {
+        is_done_ = true;
+        chunk_ = crdt::byte_writer();
+        copy.pause_collection(caller_, now);
+        summary_.latest = copy.objects().timestamps().last();
+        summary_.incarnation = copy_.incarnation;
+        for (const auto& [origin, number] : copy.delta().covered()) {
+            summary_.incarnation = std::max(summary_.incarnation, origin.incarnation);
+        }
+        crdt::byte_writer item = begin_item(backup_item::shard_end);
+        summary_.write(item);
+        return item.take();
+    }
+    valid_until_ = net::later(now, export_pause_max);
+    copy.pause_collection(caller_, valid_until_);
+    if (returned_ == chunk_.size()) {
+        fill_chunk(copy.objects());
+    }
+    const std::size_t bytes = std::min(chunk_.size() - returned_, export_piece_bytes);
+    crdt::byte_writer item = begin_item(backup_item::piece);
+    item.write_varint(chunk_.size() - returned_ - bytes);
+    item.write_raw(chunk_.bytes().subspan(returned_, bytes));
+    returned_ += bytes;
+    return item.take();
+}
+
+void shard_export::fill_chunk(const object_store& objects) {
+    // A new buffer, so that a large value does not keep its memory.
+    chunk_ = crdt::byte_writer();
+    returned_ = 0;
+    crdt::byte_writer state;
+    for (std::size_t visits = 0; visits < export_visits_max && chunk_.size() < export_chunk_bytes; ++visits) {
+        index_ = objects.table().find_present(index_);
+        if (index_ >= end_) {
+            return;
+        }
+        const stored_object& object = objects.at(index_);
+        // An object whose slices have begun goes on even if it is removed, so that they end with the removal.
+        if (!slices_ && (object.is_removed() || object.is_expired(objects.wall_time()))) {
+            ++index_;
+            continue;
+        }
+        chunk_.write_fixed64(objects.version_of(object.type()));
+        chunk_.write_string(object.key());
+        if (slices_ || is_exported_in_slices(object)) {
+            return add_slice(objects, object);
+        }
+        state.clear();
+        objects.write_state(object, state);
+        chunk_.write_varint(state.size() + 1);
+        chunk_.write_raw(state.bytes());
+        count(objects, object);
+    }
+}
+
+void shard_export::add_slice(const object_store& objects, const stored_object& object) {
+    if (!slices_) {
+        slices_.emplace(crdt::slice_purpose::transfer).count = 1;
+    }
+    chunk_.write_varint(0);
+    const std::size_t before = chunk_.size();
+    objects.write_state(*object.slice(*slices_), chunk_);
+    slices_->adapt(chunk_.size() - before);
+    summary_.types.insert(objects.version_of(object.type()));
+    if (slices_->is_done) {
+        slices_.reset();
+        count(objects, object);
+    }
+}
+
+void shard_export::count(const object_store& objects, const stored_object& object) {
+    summary_.types.insert(objects.version_of(object.type()));
+    ++summary_.objects;
+    ++index_;
+}
+
+void import_chunk(object_store& objects, std::span<const std::byte> chunk) {
+    for (crdt::byte_reader in(chunk); in.remaining() > 0;) {
+        const std::uint64_t version = in.read_fixed64();
+        const std::string_view key = in.read_string();
+        const std::size_t size = in.read_varint(in.remaining(), "the size of a state");
+        const std::span<const std::byte> state = in.read_raw(size != 0 ? size - 1 : in.remaining());
+
+        const object_type* const type = objects.types().find(version);
+        if (type == nullptr) {
+            in.fail("a type that the shard's summary lists");
+        }
+        objects.check_change(*type, key);
+        // The object itself is the delta only if it is new. Otherwise, each slice would send all earlier ones again.
+        std::unique_ptr<unpacked_object> delta;
+        if (objects.find_object(*type, key) != nullptr) {
+            delta = type->create(key);
+            objects.stage(*delta, version, state);
+        }
+        const std::size_t index = objects.join(version, key, state).value();
+        objects.publish(index, delta != nullptr ? *delta : objects.unpack(index));
+    }
+}
+
+} // namespace phoenix::replication::detail

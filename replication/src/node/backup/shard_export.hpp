@@ -1,0 +1,65 @@
+// Turns one copy of a shard into the items of a backup, a little at a time, and joins such items into another copy.
+//
+//   shard_export pass(copy, caller, now);
+//   while (!pass.is_done() && pass.is_valid(copy, now)) { write(pass.next(copy, now)); }
+//
+//   import_chunk(objects, chunk);
+//
+// The objects are encoded in *chunks*. A chunk has several small objects, or one slice of a large object
+// (crdt/slice.hpp). Each entry is a delta, so a chunk can be joined twice. The copy keeps changing during a pass, but
+// collects no garbage: a later slice could otherwise lack the removal of data that an earlier one has. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/slice.hpp>
+#include <phoenix/net/time.hpp>
+
+#include "node/backup/backup_file.hpp"
+#include "shard/shard.hpp"
+
+#include <cstddef>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+class shard_export {
+public:
+    /// `caller` is the node that writes the backup. It has one pass at a time.
+    shard_export(shard& copy, node_id caller, net::monotonic_time now);
+
+    /// False if this is another copy, if it has been reloaded, or if the caller has paused for so long that garbage
+    /// collection has resumed. The items so far are then void.
+    [[nodiscard]] bool is_valid(const shard& copy, net::monotonic_time now) const noexcept;
+
+    /// Returns a `piece`, or finally the `shard_end`. Preconditions: is_valid(), and not is_done().
+    [[nodiscard]] std::vector<std::byte> next(shard& copy, net::monotonic_time now);
+
+    [[nodiscard]] bool is_done() const noexcept { return is_done_; }
+
+private:
+    void fill_chunk(const object_store& objects);
+    void add_slice(const object_store& objects, const stored_object& object);
+    void count(const object_store& objects, const stored_object& object);
+
+    crdt::replica_id copy_;
+    node_id caller_;
+    net::monotonic_time valid_until_;
+    /// The index of the next object. Those from `end_` on were created after the pass began.
+    std::size_t index_ = 0;
+    std::size_t end_;
+    /// Set while the object at `index_` is being sliced.
+    std::optional<crdt::slice_cursor> slices_;
+    crdt::byte_writer chunk_;
+    /// The number of bytes of `chunk_` that next() has returned.
+    std::size_t returned_ = 0;
+    shard_summary summary_;
+    bool is_done_ = false;
+};
+
+/// Joins a chunk, and adds it to the pending changes, so that the disk and the other copies get it. Throws
+/// crdt::decode_error, and like object_store::edit(). Precondition: the store knows all types of the chunk.
+void import_chunk(object_store& objects, std::span<const std::byte> chunk);
+
+} // namespace phoenix::replication::detail
