@@ -6,6 +6,7 @@
 #include "base/failure.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "node/backup/backup_file.hpp"
+#include "node/backup/shard_export.hpp"
 #include "shard/shard.hpp"
 
 #include <fmt/format.h>
@@ -15,6 +16,7 @@
 #include <array>
 #include <chrono>
 #include <iterator>
+#include <memory>
 #include <set>
 
 namespace phoenix::simulation {
@@ -31,12 +33,6 @@ constexpr const char* shards_backup_path = "/backup";
 
 [[nodiscard]] net::task<> save_shards(replication::node& node) {
     [[maybe_unused]] const auto summary = co_await replication::write_backup(node, shards_backup_path);
-}
-
-[[nodiscard]] net::task<> restore_archives(replication::node& node) {
-    const replication::restore_options options{.prefix = "archive"};
-    [[maybe_unused]] const auto counts =
-        co_await replication::restore_backup(node, shards_backup_path, options);
 }
 
 /// Returns null unless the node serves the key's shard.
@@ -58,7 +54,7 @@ shards_ledger::shards_ledger(std::uint64_t seed, std::uint32_t factor)
 }
 
 shards_ledger::object& shards_ledger::create(object_kind kind) {
-    constexpr std::array names{"set", "counter", "lease", "archive"};
+    constexpr std::array names{"set", "counter", "lease"};
     return objects_.emplace_back(
         object{kind, fmt::format("{}:{}", names.at(static_cast<std::size_t>(kind)), objects_.size())});
 }
@@ -99,11 +95,6 @@ net::task<bool> shards_ledger::request(client from, replication::consistency_lev
     const std::uint64_t action = random_.below(20);
     if (action == 0) {
         return lease(from, level, timeout);
-    }
-    if (action == 1) {
-        return archives_.empty() || random_.below(2) == 0
-                   ? add(from, *archives_.emplace_back(&create(object_kind::archive)), level, timeout)
-                   : remove(from, *archives_[random_.below(archives_.size())], level, timeout);
     }
     if (action >= 13) {
         const object& wanted = action % 2 == 0 ? *chosen : objects_[random_.below(objects_.size())];
@@ -198,9 +189,7 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     if (result) {
         from.machine->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {
-            if (target.kind != object_kind::archive) {
-                target.items.at(index).removed = promise_of(began, level, result.value.acknowledged);
-            }
+            target.items.at(index).removed = promise_of(began, level, result.value.acknowledged);
         }
     }
     co_return result.is_ok();
@@ -228,7 +217,7 @@ void shards_ledger::apply(removal& wanted, replication::object_store& objects) {
     }
 }
 
-// --- Reads, listings, backups and restores.
+// --- Reads, listings and backups.
 
 net::task<bool> shards_ledger::check_read(client from, const object& wanted, bool is_majority,
                                           net::nanoseconds timeout) {
@@ -288,30 +277,25 @@ net::task<bool> shards_ledger::back_up(client from) {
 }
 
 net::task<> shards_ledger::check_backup(client from, moment began) {
-    using replication::detail::backup_item;
-    const net::file file = co_await net::file::open(shards_backup_path);
-    const std::uint64_t bytes = co_await file.size();
-    replication::detail::backup_reader in(file, bytes);
-    std::map<std::string, content, std::less<>> saved;
-    for (backup_item kind = backup_item::head; kind != backup_item::end;) {
-        kind = co_await in.next();
-        for (crdt::byte_reader objects(in.payload());
-             kind == backup_item::objects && objects.remaining() > 0;) {
-            const auto each = replication::detail::saved_object::read(objects);
-            saved[std::string(each.key)] = each.key.starts_with("set") || each.key.starts_with("lease")
-                                               ? content_of(crdt::decode<stored_set>(each.state).value())
-                                               : content_of(crdt::decode<stored_counter>(each.state).value());
+    net::file opened = co_await net::file::open(shards_backup_path);
+    const auto file = std::make_shared<const net::file>(std::move(opened));
+    const replication::detail::backup_index index = co_await replication::detail::read_backup_index(*file);
+    replication::node& node = **from.machine;
+    replication::object_store saved(replication::unstable::objects(node).types(), node.self());
+    for (const auto& each : index.shards) {
+        replication::detail::section_reader in(file, each.second.pieces);
+        for (;;) {
+            const std::vector<std::byte> chunk = co_await in.next_chunk();
+            if (chunk.empty()) {
+                break;
+            }
+            replication::detail::import_chunk(saved, chunk);
         }
     }
+    const expectation expected{fmt::format("a backup of node {}", from.machine->options.id), began};
     for (const object& each : objects_) {
-        judge(each, saved[each.key], {fmt::format("a backup of node {}", from.machine->options.id), began});
+        judge(each, read(saved, each), expected);
     }
-}
-
-net::task<bool> shards_ledger::restore(client from) {
-    const std::string error = co_await replication::failure_of(restore_archives(**from.machine));
-    from.machine->note("restore: " + (error.empty() ? "done" : error));
-    co_return error.empty();
 }
 
 // --- The judge.

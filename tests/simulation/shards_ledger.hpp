@@ -64,11 +64,9 @@ public:
     /// Writes and reads an object of a shard at the level `majority`. Both must succeed.
     [[nodiscard]] net::task<> demand(client from, std::uint32_t shard);
 
-    /// These three return false after an error, which is a permitted answer.
+    /// These two return false after an error, which is a permitted answer.
     [[nodiscard]] net::task<bool> list(client from);
     [[nodiscard]] net::task<bool> back_up(client from);
-    /// Restores the archived counters from the node's last backup.
-    [[nodiscard]] net::task<bool> restore(client from);
 
     // --- Lost disks.
 
@@ -94,7 +92,7 @@ public:
     void judge_end(replication::keyspace& space);
 
 private:
-    enum class object_kind : std::uint8_t { set, counter, lease, archive };
+    enum class object_kind : std::uint8_t { set, counter, lease };
 
     /// A request that has met its durable level.
     struct promise {
@@ -112,15 +110,13 @@ private:
         std::optional<promise> removed = {};
     };
 
-    /// A lease is a set with one item and a deadline. An archive is a counter with one item, which restores bring back.
+    /// A lease is a set with one item and a deadline.
     struct object {
         object_kind kind;
         std::string key;
         std::deque<item> items = {};
 
-        [[nodiscard]] bool is_counter() const noexcept {
-            return kind == object_kind::counter || kind == object_kind::archive;
-        }
+        [[nodiscard]] bool is_counter() const noexcept { return kind == object_kind::counter; }
     };
 
     struct removal {
@@ -174,7 +170,6 @@ private:
     std::deque<object> objects_;
     /// The sets and counters that have room for further items.
     std::vector<object*> in_use_;
-    std::vector<object*> archives_;
     std::deque<removal> removals_;
     /// In the order of their times.
     std::list<loss> losses_;

@@ -1,4 +1,4 @@
-// Shards move between nodes with disks, while clients write, read, list, back up and restore (shards_ledger.hpp). Nodes
+// Shards move between nodes with disks, while clients write, read, list and back up (shards_ledger.hpp). Nodes
 // join and leave. Two can be away at once, be removed meanwhile, and return with their disk or with an empty one. A node
 // can be removed for good, and return all the same. Networks, disks and clocks fail, and all machines lose power at once,
 // preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
@@ -67,7 +67,6 @@ struct shard_machine : placed_machine {
     shards_ledger::moment emptied_at = 0;
     /// The shards at which the machine's client must succeed.
     std::vector<std::uint32_t> demands;
-    bool must_restore = false;
     /// True if a request has succeeded since the faults ended.
     bool has_recovered = false;
 };
@@ -249,10 +248,7 @@ private:
         while (!is_healing_ && own.stage != machine_stage::banned) {
             co_await net::sleep_for(50ms);
             const std::uint64_t action = random_.below(40 + 2 * layout_.shards);
-            if (std::exchange(own.must_restore, false)) {
-                const bool is_done = co_await ledger_.restore(client);
-                ++tallies_[is_done ? "restores" : "refused_restores"];
-            } else if (action == 0) {
+            if (action == 0) {
                 const bool is_done = co_await ledger_.back_up(client);
                 ++tallies_[is_done ? "backups" : "refused_backups"];
             } else if (action == 1) {
@@ -369,7 +365,7 @@ private:
         const bool is_member = chosen.stage == machine_stage::member;
         const bool can_go = is_member && count(machine_stage::member) > 2 && has_opened_;
         const std::size_t gone = count(machine_stage::away) + count(machine_stage::lost);
-        const std::uint64_t event = random_.below(16);
+        const std::uint64_t event = random_.below(15);
         if (chosen.stage == machine_stage::left) {
             chosen.stage = machine_stage::member;
         } else if (event < 5 && cluster_.size() < size_) {
@@ -387,8 +383,6 @@ private:
         } else if (event < 14 && is_member && can_lose_disk(chosen)) {
             --losses_left_;
             replace_disk(chosen);
-        } else if (event == 14) {
-            std::ranges::for_each(cluster_, [](shard_machine& each) { each.must_restore = true; });
         } else if (is_member) {
             random_.below(2) == 0 ? world_.stop(chosen.machine()) : world_.lose_power(chosen.machine());
             world_.run_for(100ms);

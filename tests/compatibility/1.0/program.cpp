@@ -317,9 +317,7 @@ net::task<> use_messages(node& node, node_id peer) {
 net::task<> use_backups(node& node, std::string path) {
     const backup_summary saved = co_await write_backup(node, path);
     const backup_summary found = co_await verify_backup(path);
-    const restore_options wanted{.prefix = "cart:", .overwrite = true};
-    const restore_result done = co_await restore_backup(node, path, wanted);
-    std::cout << saved.objects << " saved, " << found.bytes << " bytes, " << done.restored << " restored\n";
+    std::cout << saved.objects << " saved, " << found.bytes << " bytes\n";
 }
 
 net::task<> use_health(node& node) {
@@ -337,12 +335,13 @@ net::task<> use_health(node& node) {
     std::cout << to_string(allowed) << '\n';
 }
 
-node_options options_of(node_id id, const std::string& directory) {
+node_options options_of(node_id id, const std::string& directory, const std::string& backup = {}) {
     node_options options{.id = id, .cluster = "tea", .secret = "read this from a file"};
     options.listen = "127.0.0.1:790" + std::to_string(id == 1 ? 1 : 2);
     options.peers = {"127.0.0.1:7901", "127.0.0.1:7902"};
     options.members = {1, 2};
     options.directory = directory;
+    options.restore_from = backup;
     options.bootstrap_expect = 2;
     return options;
 }

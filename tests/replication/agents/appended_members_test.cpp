@@ -326,9 +326,11 @@ BOOST_AUTO_TEST_CASE(a_restore_keeps_unknown_members_and_remembers_them) {
     lab.node(1).open<log<wider::feature>>("a").update([&](auto it) { it.append(saved); });
     static_cast<void>(lab.await(1, write_backup(lab.node(1), "/monday")));
     lab.at(1).options.directory = "/";
+    lab.at(1).options.restore_from = "/monday";
     lab.deploy({1}, with_default_types<first::feature>);
     await_loading();
-    BOOST_TEST(lab.await(1, restore_backup(lab.node(1), "/monday")).restored == 3U);
+    BOOST_TEST(lab.node(1).status().objects == 3U);
+    lab.at(1).options.restore_from.clear();
     const release with_rival = [](schema& kinds) {
         type_registry types;
         types.add<log<rival::feature>>("log");

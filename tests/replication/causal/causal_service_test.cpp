@@ -645,7 +645,7 @@ BOOST_AUTO_TEST_CASE(a_whole_cluster_restarts_from_its_disks) {
     BOOST_TEST(here.cat.heard == "[old] durable ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_backup_brings_operations_to_an_empty_cluster, causal_lab) {
+BOOST_FIXTURE_TEST_CASE(a_backup_brings_operations_to_a_new_cluster, causal_lab) {
     const speaker& ann = add_speaker();
     settle();
     count_aloud(ann, 2);
@@ -653,19 +653,13 @@ BOOST_FIXTURE_TEST_CASE(a_backup_brings_operations_to_an_empty_cluster, causal_l
     restart(ann.host);
     settle();
     BOOST_TEST(ann.heard == "");
-    await(1, restore_backup(*ann.host, "/backup"));
+    ann.host.options.restore_from = "/backup";
+    restart(ann.host);
+    settle();
     BOOST_TEST(ann.heard == "1 2 ");
-}
-
-BOOST_FIXTURE_TEST_CASE(a_restore_leaves_an_existing_log_alone, trio) {
-    ann.say("tea");
-    await(1, write_backup(*ann.host, "/backup"));
-    bob.say("coffee");
+    ann.say("3");
     settle();
-    BOOST_TEST(await(1, restore_backup(*ann.host, "/backup")).present == 1U);
-    BOOST_TEST(await(1, restore_backup(*ann.host, "/backup", {.overwrite = true})).skipped.size() == 1U);
-    settle();
-    BOOST_TEST(cat.heard == "tea coffee ");
+    BOOST_TEST(ann.heard == "1 2 3 ");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

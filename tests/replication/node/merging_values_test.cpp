@@ -5,6 +5,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../crdt/lattices.hpp"
+#include "../persistence/whole_files.hpp"
 #include "typed_pair.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -59,10 +60,16 @@ using placed_lattices =
                alone<crdt::grow_set<int>>, alone<crdt::testing::bit_mask>>;
 
 struct merging_lab : typed_pair {
+    /// Replaces both nodes by new ones, which start from the backup of the first.
     void restore() {
-        world.run_for(1s);
-        BOOST_TEST(await(one, restore_backup(*one, "/monday")).skipped.empty());
-        world.run_for(1s);
+        BOOST_TEST(await(two, store_whole_file("/monday", await(one, load_whole_file("/monday")))));
+        shut_down();
+        for (test_node& each : nodes()) {
+            each.options.directory = "/restored";
+            each.options.restore_from = "/monday";
+        }
+        start_machines();
+        settle();
     }
 };
 
@@ -172,6 +179,7 @@ BOOST_FIXTURE_TEST_CASE_TEMPLATE(a_lattice_has_all_features_of_the_default_types
     BOOST_TEST(one->status().objects + two->status().objects == 0U);
 
     BOOST_TEST_INFO_SCOPE("a restore");
+    watching.end();
     restore();
     BOOST_TEST(both_show(expected));
 }
@@ -211,8 +219,6 @@ BOOST_FIXTURE_TEST_CASE(nested_values_are_restored, merging_lab) {
     restore();
     expect_nested(*two, {"tea", "jam"});
     BOOST_TEST(two->open<score_map>("scores")->contains("bob"));
-    static_assert(!restore_traits<score_map>::is_idempotent && !restore_traits<history_map>::is_idempotent &&
-                  restore_traits<tag_map>::is_idempotent);
 }
 
 BOOST_FIXTURE_TEST_CASE(the_counters_of_a_map_are_folded, merging_lab) {

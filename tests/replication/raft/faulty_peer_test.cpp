@@ -4,6 +4,7 @@
 #include <phoenix/replication/backup.hpp>
 
 #include "../from_environment.hpp"
+#include "../persistence/whole_files.hpp"
 #include "../telemetry/scrape.hpp"
 #include "group_lab.hpp"
 #include "raft/consensus/input_checks.hpp"
@@ -364,9 +365,14 @@ BOOST_AUTO_TEST_CASE(a_command_that_the_proposer_or_the_leader_finds_invalid_is_
 
 namespace {
 
-net::task<> copy_saved_texts(const text_list* from, texts* to) {
-    *to = from->all();
-    co_return;
+/// Returns the texts of a group that starts from a backup.
+[[nodiscard]] texts restored_texts(const std::vector<std::byte>& backup) {
+    service_lab next({.nodes = 1, .is_bootstrapped = false});
+    next[1].options.restore_from = "/saved";
+    next.restart(1, disk_image{{"saved", backup}});
+    next.bootstrap();
+    next.await(1, next[1]->caught_up());
+    return next.state(1).all();
 }
 
 } // namespace
@@ -386,15 +392,8 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     node& stuck = *here[follower];
     BOOST_TEST(here.await(follower, write_backup(stuck, "/saved", {.allows_partial = true})).omitted.size() ==
                1U);
-    texts saved;
-    const auto read_texts = [&saved](const state_machine& state, log_index, const restore_options&,
-                                     restore_result&) {
-        return copy_saved_texts(&static_cast<const text_list&>(state), &saved);
-    };
-    enable_restore(stuck, here.status(follower).name,
-                   {[] { return std::make_unique<text_list>(); }, read_texts});
-    BOOST_TEST(here.await(follower, restore_backup(stuck, "/saved")).skipped.empty());
-    BOOST_TEST(saved == texts{"tea"});
+    BOOST_TEST(restored_texts(here.await(follower, replication::testing::load_whole_file("/saved"))) ==
+               texts{"tea"});
 
     BOOST_CHECK_THROW(here.group(follower).recover(), std::system_error);
     here.group(leader).recover();
