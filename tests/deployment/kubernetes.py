@@ -157,7 +157,6 @@ class Load:
     def __init__(self, cluster):
         self.cluster = cluster
         self.consensus, self.ordinary = self.writers = Writer(cluster, "raft:"), Writer(cluster, "plain:")
-        self.flushed = set()  # keys that the operator has deleted, and that no backup needs to have
         for writer in self.writers:
             writer.start()
 
@@ -172,7 +171,7 @@ class Load:
                lambda: f"confirmed writes ({[writer.failures[-1:] for writer in self.writers]})")
 
     def keys(self, writer):
-        return [key for key, _, _ in writer.confirmed if key not in self.flushed]
+        return [key for key, _, _ in writer.confirmed]
 
     def expect_nothing_lost(self):
         """Reads all confirmed writes at each pod. Consensus keys must be there at once, and ordinary keys soon."""
@@ -258,23 +257,19 @@ def run_cron_job(cluster, _):
 
 
 def restore_fetched_backup(cluster, load):
-    define, fetch, restore = guide_blocks("Back up and restore")[1].splitlines()
-    saved = {key for writer in load.writers for key in load.keys(writer)}
-    cluster.run(f"{define}\n{fetch}")
+    """Ends the load, since a restore replaces the cluster."""
+    _, fetch, restore = guide_blocks("Back up and restore")
+    print("\nrestore_fetched_backup", flush=True)
+    load.stop()
+    cluster.run(fetch)
     with cluster.connect(cluster.service) as client:
-        client("FLUSHALL")
-        flushed = time.monotonic()
-        for writer in load.writers:
-            keys = [key for key in load.keys(writer) if key in saved]
-            expect_equal(len(missing(client, keys)), len(keys), f"FLUSHALL has deleted the keys {writer.prefix}*")
-    print(cluster.run(f"{define}\n{restore}"))
-    load.until_writing()
-    load.flushed = {key for writer in load.writers for key, begun, _ in writer.confirmed if begun < flushed} - saved
-    print(f"{len(load.flushed)} writes between the start of the backup and the end of FLUSHALL are not required")
+        client.pipeline(("DEL", load.keys(writer)[0]) for writer in load.writers)
+    print(cluster.run(restore))
+    cluster.until_healthy(3)
+    load.expect_nothing_lost()
 
 
-STEPS = [scale_up, apply_again, scale_down, restart_with_pod_down, replace_volume_without_dns, run_cron_job,
-         restore_fetched_backup]
+STEPS = [scale_up, apply_again, scale_down, restart_with_pod_down, replace_volume_without_dns, run_cron_job]
 
 
 def run_step(step, cluster, load):
@@ -300,7 +295,7 @@ def check(machine):
     load.until_writing()
     for step in STEPS:
         run_step(step, cluster, load)
-    load.stop()
+    restore_fetched_backup(cluster, load)
 
 
 def show_state(machine):

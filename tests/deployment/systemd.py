@@ -54,7 +54,11 @@ def check_socket_and_backup(machine):
                  "that member can read no key")
     machine.run("phoenix-admin backup monday unix:/run/phoenix/peer.sock && phoenix-admin verify monday\n"
                 f"{TLS_CLIENT} del tea\n"
-                "phoenix-admin restore monday unix:/run/phoenix/peer.sock")
+                "systemctl stop phoenix-peer && rm -r /var/lib/phoenix/data\n"
+                "install -o phoenix -m 600 monday /srv/backups\n"
+                + configure('restore = "/srv/backups/monday"\n') +
+                "systemctl start phoenix-peer\n"
+                "sed -i '/^restore = /d' /etc/phoenix/peer.toml")
     expect_equal(machine.run(f"{TLS_CLIENT} get tea"), "green", "a backup brings a deleted key back")
 
 

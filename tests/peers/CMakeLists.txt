@@ -3,7 +3,7 @@ set_directory_properties(PROPERTIES INCLUDE_DIRECTORIES "")
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
       admin_leave alerts health verdict pods_in_order systemd_unit
-      moving_data restore_after_flushall restore_under_memory_limit
+      moving_data restore
       diagnostics raft_expiry_after_day_off copy_joins_production volumes_moved
       locks prefixes recovery garbage_collection metrics large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys slow_commands client_memory full_memory)

@@ -46,7 +46,7 @@ def check(given, _):
     with Cluster(given.program) as cluster:
         peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
         bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
-        subcommands = [(admin, name) for name in ("backup", "diff", "frames", "journal", "raft", "restore", "verify")]
+        subcommands = [(admin, name) for name in ("backup", "diff", "frames", "journal", "raft", "verify")]
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)

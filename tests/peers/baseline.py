@@ -35,8 +35,8 @@ from peers.contents import read_all
 from peers.processes import ENDS_WITH_US, HOST, ROOT, Cluster, Failed, free_ports, within
 from peers.resp import ReplyError
 from plain_frames import Recorder
-from raft_group import Admin, ask, start_group, status_of, until_served
-from restore_after_flushall import until_placed
+from raft_group import Admin, ask, status_of, until_served
+from restore import start_heir, until_placed
 
 # The recorded files depend on these values.
 CLUSTER, SECRET = "baseline", "the secret of the recorded baselines"
@@ -278,13 +278,9 @@ def check_backup(given, folder):
     admin.expect(0, "objects in keyspace keys", "verify", folder / "backup.bin")
     with Cluster(given.program) as cluster:
         port, = free_ports(1)
-        peer, = start_group(cluster, size=1, options=(*PLACED, "--metrics", f"{HOST}:{port}"))
+        peer = start_heir(cluster, folder / "backup.bin", *PLACED, "--metrics", f"{HOST}:{port}")
         peer.metrics = port
-        until_placed([peer])
-        admin.expect(0, "restored", "restore", folder / "backup.bin", at=peer)
-        # A consensus key with a deadline may be a lock, and is never restored.
-        expect_contents(peer, {key: value for key, value in load(folder / "keys.json").items()
-                               if not (key.startswith("raft:") and value[2])})
+        expect_contents(peer, load(folder / "keys.json"))
 
 
 # --- Samples of all kinds of frames.

@@ -163,8 +163,12 @@ class Trial:
 
         self.admin.expect(0, "Saved", "backup", self.cluster.folder / "night", at=one)
         self.measure("a backup")
-        self.flush()
-        self.admin.expect(0, " restored, 0 present", "restore", self.cluster.folder / "night", at=one)
+        for peer in self.peers:
+            peer.kill()
+            shutil.rmtree(peer.data)
+            peer.command += ["--restore", str(self.cluster.folder / "night")]
+        for peer in self.peers:
+            peer.start()
         self.until_all_have(count)
         self.measure("its restore")
 

@@ -51,7 +51,7 @@ class Faults:
         self.members, self.peers, self.load, self.random, self.scale = members, members.peers, load, random, scale
         self.spared = random.sample(self.peers, 2) # paused and cut off, but not restarted
         self.repeated = [self.kill, self.kill_majority, self.pause, self.partition, self.cut_links, self.scale_out_and_in,
-                         self.restore_prefixes]
+                         self.back_up]
 
     def linger(self):
         """Waits for a time that may be below or above the peers' timeouts."""
@@ -121,14 +121,10 @@ class Faults:
             self.members.retire(peer)
         return f"{names(added)} joined, {names(retired)} left"
 
-    def restore_prefixes(self):
-        peer, other = self.victims(2)
+    def back_up(self):
+        peer, = self.victims(1)
         self.members.admin(peer, "backup", self.members.backup, "--overwrite")
-        until(lambda: other.ask("DEL", *SAVED) is not None, "the saved keys to be deleted")
-        until(lambda: not any(each.ask("EXISTS", *SAVED) for each in self.peers), "all peers to lose the saved keys")
-        for prefix in PREFIXES:
-            self.members.admin(peer, "restore", self.members.backup, "--prefix", prefix)
-        return f"{len(SAVED)} keys at {peer.name}"
+        return f"at {peer.name}"
 
     def rolling_restart(self):
         for peer in self.peers:
@@ -213,12 +209,9 @@ class Run:
                 self.inject(fault)
 
     def restore_everything(self):
-        peer, other = self.faults.victims(2)
-        self.members.admin(peer, "backup", self.members.backup, "--overwrite")
-        until(lambda: other.ask("FLUSHALL"), "FLUSHALL to succeed")
-        until(lambda: not any(each.ask("KEYS", "*") for each in self.peers), "all peers to be empty")
-        self.members.admin(peer, "restore", self.members.backup)
-        self.report("restore_after_flushall", f"at {peer.name}")
+        self.faults.back_up()
+        self.members.restore()
+        self.report("restore", f"into {names(self.peers)}")
         self.check()
 
     def play(self):

@@ -3,6 +3,7 @@
 import http.client
 import itertools
 import re
+import shutil
 import subprocess
 import time
 
@@ -109,12 +110,14 @@ class Members:
 
     def __init__(self, cluster, admin):
         self.cluster, self.admin_program, self.numbers, self.peers = cluster, admin, itertools.count(1), []
+        self.founders = []
         (cluster.folder / "password").write_text(PASSWORD)
         (cluster.folder / "password").chmod(0o600)
 
     def add(self, count):
         added = [Peer(self.cluster, next(self.numbers)) for _ in range(count)]
         self.peers += added
+        self.founders += [peer for peer in added if peer.number <= SIZE]
         self.start(added)
         return added
 
@@ -131,6 +134,19 @@ class Members:
     def admin(self, peer, *words):
         run(*ENDS_WITH_US, "timeout", PATIENCE, self.admin_program, *words, f"{peer.address}:{RESP}",
             "--password-file", self.cluster.folder / "password")
+
+    def restore(self):
+        """Replaces the cluster by one that starts from the backup. Its peers need the first ids."""
+        for peer in self.peers:
+            peer.kill()
+        self.peers[:] = self.founders
+        for peer in self.peers:
+            shutil.rmtree(self.cluster.folder / f"data{peer.number}")
+            peer.is_leaving = False
+            peer.plain += ["--restore", self.backup]
+        self.start(self.peers)
+        for peer in self.peers:
+            del peer.plain[-2:]
 
     def retire(self, peer):
         """Follows "Retire a node" in docs/operating/membership.md."""

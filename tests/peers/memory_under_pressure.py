@@ -15,7 +15,7 @@ from judge import expect, say
 from peers.processes import Cluster, within
 from peers.resp import ReplyError, encode
 from raft_group import ask
-from restore_after_flushall import until_placed
+from restore import until_placed
 
 LIMIT = 64 * MIB
 NUMBERS = itertools.count()

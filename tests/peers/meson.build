@@ -2,7 +2,7 @@
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'admin_leave', 'alerts', 'health', 'verdict', 'pods_in_order', 'systemd_unit',
-      'moving_data', 'restore_after_flushall', 'restore_under_memory_limit',
+      'moving_data', 'restore',
       'diagnostics', 'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',

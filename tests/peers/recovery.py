@@ -174,10 +174,12 @@ def lose_all(peers, operator, admin, folder):
     fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")
     empty_directories(peers)
     operator.expect(1, "no peer that answers has data", "recover")
-    ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
-    admin.expect(2, "tuesday", "restore", folder / "tuesday", at=peers[0])
-    until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
-    admin.expect(0, "restored", "restore", folder / "monday", at=peers[0])
+    kill(peers)
+    for peer in peers:
+        shutil.rmtree(peer.data)
+        peer.command += ["--restore", str(folder / "monday")]
+    start(peers)
+    until_served(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     add_to(peers[0], peers[1:])
     until_all_vote(peers)
     ask(peers[1], "SET", "raft:last", "2")
