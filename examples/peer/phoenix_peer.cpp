@@ -23,8 +23,7 @@
 #include <peer/commands/operation_commands.hpp>
 #include <peer/config/log_sink.hpp>
 #include <peer/config/options.hpp>
-#include <peer/consensus/prefix_change.hpp>
-#include <peer/consensus/raft_time.hpp>
+#include <peer/config/prefix_file.hpp>
 #include <peer/server/crash_report.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/health_monitor.hpp>
@@ -61,9 +60,9 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus,
-                 const placed_keys* placed, prefix_change& prefixes)
-        : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
-          started_(here.now()), readiness_(here, node) {
+                 const placed_keys* placed)
+        : loop_(here), node_(node), consensus_(consensus), placed_(placed), started_(here.now()),
+          readiness_(here, node) {
         heap_.set(node.admin().options().memory_max);
         replication::unstable::set_memory_gauge(node_, [this] { return used_memory(); });
     }
@@ -128,18 +127,10 @@ public:
             // Some clients know this error by its usual text.
             return cluster::describe_loading() + ": " + why;
         }
-        return prefixes_.is_pending() ? prefixes_.obstacle() : cluster::describe_loading();
+        return cluster::describe_loading();
     }
 
-    [[nodiscard]] bool is_changing_prefixes() const noexcept override { return prefixes_.is_pending(); }
-
-    [[nodiscard]] const raft_keyspace* consensus_keys() const override {
-        return consensus_.is_in_group() ? &consensus_.keys() : nullptr;
-    }
-
-    [[nodiscard]] bool has_all_consensus_keys() const noexcept override {
-        return consensus_.group().is_readable();
-    }
+    [[nodiscard]] bool may_have_consensus_keys() const override { return consensus_.may_have_keys(); }
 
     [[nodiscard]] std::size_t used_memory() override {
         return heap_.measure(replication::unstable::buffers(node_).bytes());
@@ -177,9 +168,8 @@ public:
         return is_loading() ? "loading" : "";
     }
 
-    /// Keeps this peer loading until it has its votes, and its prefixes hide no key. Operators replace the next peer
-    /// once this one answers PING.
-    [[nodiscard]] net::task<> rejoin(const keyspace& keys) {
+    /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
+    [[nodiscard]] net::task<> rejoin() {
         try {
             co_await node_.caught_up();
         } catch (const std::system_error& e) {
@@ -189,7 +179,6 @@ public:
             co_return;
         }
         co_await node_.admin().until_rejoined();
-        co_await prefixes_.settle(keys, consensus_, placed_);
         has_rejoined_ = true;
     }
 
@@ -198,7 +187,6 @@ private:
     replication::node& node_;
     const raft_frontend& consensus_;
     const placed_keys* placed_;
-    prefix_change& prefixes_;
     net::monotonic_time started_;
     replication::readiness_probe readiness_;
     heap_limit heap_;
@@ -261,13 +249,12 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
                     net::loop* here, raft_frontend* consensus, node_cluster* around, server_options clients) {
     children.spawn(node->run());
     children.spawn(around->health().run());
-    children.spawn(around->rejoin(run->keys()));
+    children.spawn(around->rejoin());
     children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
     children.spawn(release_free_memory(here, &replication::unstable::objects(*node),
                                        &replication::unstable::buffers(*node)));
     children.spawn(around->heap().run(here, &replication::unstable::buffers(*node)));
     children.spawn(sweep_expired(here, node, &run->keys()));
-    children.spawn(sweep_consensus_keys(node, consensus->group(), &consensus->keys()));
     children.spawn(doors->watch_certificates());
     children.spawn(serve_until_stopped(doors, run, node, consensus, around->placed(), clients));
     co_await children.join();
@@ -318,19 +305,22 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     };
     co_await net::until_free(open);
     replication::node& node = *opened;
-    const auto raft_values = std::make_shared<raft_keys>();
-    raft::group group = node.open_group("keys", raft_values);
+    if (!options.data.empty()) {
+        const std::string flags = node.admin().options().shared_settings;
+        co_await expect_same_prefixes(options.data, flags);
+    }
+    const raft::kv consensus_keys = node.open_kv("keys");
     if (options.bootstrap_expect == 0) {
-        group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
+        consensus_keys.group().follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
     backup_directory backups(here, node, options.backups, options.data);
-    raft_frontend consensus(node, group, *raft_values, backups, node.admin().members());
-    prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
+    raft_frontend consensus(node, consensus_keys, options.consensus_prefixes, backups,
+                            node.admin().members());
     std::optional<placed_keys> placed;
-    if (const std::optional<placed_layout> layout = prefixes.layout()) {
-        placed.emplace(here, node, *layout, options.placed.is_cache);
+    if (options.placed.is_enabled()) {
+        placed.emplace(here, node, options.placed);
     }
-    node_cluster around(here, node, consensus, placed ? &*placed : nullptr, prefixes);
+    node_cluster around(here, node, consensus, placed ? &*placed : nullptr);
     const node_clock clock(here, node);
     keyspace keys(replication::unstable::objects(node), clock);
     executor run(keys, around,

@@ -180,18 +180,19 @@ def durable_writes(setup):
 
 def raft_writes(setup):
     keys = setup.scaled(raft.KEYS)
-    scenes = {"1 in flight": (1, 1, 1500), "256 in flight": (256, 8, 20_000)} # with the connections and the writes
+    scenes = {"1 in flight": (1, 1500), "256 in flight": (256, 20_000)} # with the connections and the writes
     with setup.cluster() as cluster:
         groups = {OURS: raft.Peers(cluster), "etcd": Etcd(cluster)}
         processes = {OURS: cluster.peers, "etcd": cluster.others}
         for group in groups.values():
-            group.put(map(raft.entry, range(keys)), clients=1024, connections=4)
+            group.put(map(raft.entry, range(keys)), clients=256, connections=256)
         for number in range(setup.rounds):
-            for scene, (clients, connections, writes) in scenes.items():
+            for scene, (clients, writes) in scenes.items():
                 entries = [raft.entry(key) for key in random.choices(range(keys), k=setup.scaled(writes))]
                 for name, group in rotated(groups, number):
                     before = cpu_us(processes[name])
-                    puts = group.put(entries, clients, connections)
+                    # A peer runs the commands of a connection on consensus keys one by one.
+                    puts = group.put(entries, clients, connections=clients)
                     yield f"{scene}: CPU time", "µs", name, (cpu_us(processes[name]) - before) / len(entries)
                     yield f"{scene}: rate", "/s", name, puts.rate
                     yield f"{scene}: p99", "ms", name, puts.latencies_us[len(entries) * 99 // 100] / 1000

@@ -1,5 +1,6 @@
 """Reads the content of peers with Redis commands, and waits until all peers have the same content."""
 
+import re
 import time
 
 from peers.processes import Failed
@@ -9,12 +10,24 @@ READERS = {"string": "GET", "set": "SMEMBERS", "hash": "HGETALL"}
 
 
 def read_all(client):
-    """Returns all keys of a peer with their types and contents, in a form that can be compared."""
-    keys = client("KEYS", "*")
-    types = client.pipeline(("TYPE", key) for key in keys)
+    """Returns all keys of a peer that has only ordinary ones, like read_keys()."""
+    return read_keys(client, client("KEYS", "*"))
+
+
+def read_keys(client, keys):
+    """Returns those of the keys that exist, with their types and contents, in a form that can be compared."""
+    keys = list(keys)
+    # Consensus keys are always strings, and have no TYPE.
+    types = ["string" if reply == 1 else reply
+             for reply in client.pipeline(("EXISTS" if key.startswith("raft:") else "TYPE", key) for key in keys)]
     found = [(key, kind) for key, kind in zip(keys, types) if kind in READERS]
     contents = client.pipeline((READERS[kind], key) for key, kind in found)
     return {key: (kind, comparable(kind, content)) for (key, kind), content in zip(found, contents)}
+
+
+def stored_keys(client):
+    """Returns the number of ordinary keys, and of the placed keys that this peer holds."""
+    return sum(map(int, re.findall(r"db0:keys=(\d+)", client("INFO", "keyspace"))))
 
 
 def read_now(client):

@@ -186,8 +186,7 @@ class Load:
 
 
 def missing(client, keys):
-    batches = (keys[first:first + 500] for first in range(0, len(keys), 500))
-    return [key for batch in batches for key, value in zip(batch, client("MGET", *batch), strict=True) if value != key]
+    return [key for key, value in zip(keys, client.pipeline(("GET", key) for key in keys), strict=True) if value != key]
 
 
 def identities(cluster):

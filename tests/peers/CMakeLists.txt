@@ -4,9 +4,9 @@ if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
       admin_leave alerts health verdict pods_in_order systemd_unit
       moving_data restore
-      diagnostics raft_expiry_after_day_off copy_joins_production volumes_moved
+      diagnostics copy_joins_production volumes_moved
       locks prefixes recovery garbage_collection metrics large members bootstrap presence pubsub access config_file_is_not_toml arguments
-      library_block_too_large raft_pipeline_one_by_one throttle placed_keys slow_commands client_memory full_memory)
+      library_block_too_large consensus_keys throttle placed_keys slow_commands client_memory full_memory)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)
     set_tests_properties(peers/${judge} PROPERTIES SKIP_RETURN_CODE 77 COST 10)

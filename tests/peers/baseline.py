@@ -31,7 +31,7 @@ from copies import list_of
 from judge import expect, say
 from members import until
 from metrics import scrape
-from peers.contents import read_all
+from peers.contents import read_keys
 from peers.processes import ENDS_WITH_US, HOST, ROOT, Cluster, Failed, free_ports, within
 from peers.resp import ReplyError
 from plain_frames import Recorder
@@ -52,6 +52,12 @@ NOTE = 193 # the kind of a recording's notes
 
 # --- Keys.
 
+def on_prefix(prefix, commands):
+    """Adds a prefix to the key of each command. Leaves out the commands that its kind of keys lacks."""
+    return [(name, prefix + key, *rest) for name, key, *rest in commands
+            if not prefix.startswith("raft:") or name in ("SET", "DEL", "INCR", "INCRBY", "DECRBY", "EXPIREAT", "PERSIST")]
+
+
 def writes(prefix):
     """Returns commands that leave keys of all types, with deadlines and removals."""
     script = """SET text tea; APPEND text pot; INCRBY count 7; DECRBY count 2; SET sum 100; INCR sum;
@@ -60,13 +66,18 @@ def writes(prefix):
         SET persisted x EXAT {0}; PERSIST persisted; SET removed x; DEL removed;
         SADD retyped x; SET retyped y; SET doomed x""".format(DEADLINE)
     commands = [line.split() for line in script.split(";")] + [["SET", "empty", ""], ["SET", "bytes", b"\0\xff\r\n"]]
-    return [(name, prefix + key, *rest) for name, key, *rest in commands]
+    return on_prefix(prefix, commands)
 
 
 def changes(prefix):
     """Returns commands that change the keys of writes(prefix)."""
-    return [("INCRBY", prefix + "count", 10), ("SADD", prefix + "set", "d"), ("SREM", prefix + "set", "a"),
-            ("HINCRBY", prefix + "hash", "n", 5), ("DEL", prefix + "doomed")]
+    return on_prefix(prefix, [("INCRBY", "count", 10), ("SADD", "set", "d"), ("SREM", "set", "a"), ("HINCRBY", "hash", "n", 5),
+                              ("DEL", "doomed")])
+
+
+# Only ordinary keys can be listed.
+ALL_KEYS = sorted({key for prefix in PREFIXES for name in ("", "snapshot:", "tail:", "block:") for _, key, *_ in writes(prefix + name)}
+                  | {prefix + "new" for prefix in PREFIXES})
 
 
 def write(peer, commands, copies=1):
@@ -86,7 +97,7 @@ def add_plain_peer(cluster, number, listen, dials, *options):
 def contents_of(peer):
     """Returns the type, the value and the deadline of each key, as they appear in JSON."""
     with peer.client() as client:
-        found = read_all(client)
+        found = read_keys(client, ALL_KEYS)
         lifetimes = client.pipeline(("TTL", key) for key in found)
     now = within(PATIENCE_SECONDS, lambda: int(scrape(peer).get("phoenix_cluster_time_seconds", 0)), "the cluster time")
     # The deadline is a day of the cluster time. EXPIRETIME would differ on a machine whose date precedes the release.
@@ -113,7 +124,7 @@ def expect_contents(peer, expected):
 
 
 def revisions_of(peer, keys):
-    return {key: until_served(peer, "PHOENIX.RAFT", "REVISION", key) for key in keys if key.startswith("raft:")}
+    return {key: until_served(peer, "PHOENIX.RAFT", "REVISION", key)[1] for key in keys if key.startswith("raft:")}
 
 
 # --- Files.
@@ -191,7 +202,7 @@ def until_voting(peers):
 def fill(peers, name):
     for prefix in PREFIXES:
         write(peers[0], writes(prefix + name))
-        until(lambda: all(ask(peer, "EXISTS", f"{prefix}{name}{key}") for peer in peers for key in ("count", "set", "hash")),
+        until(lambda: all(ask(peer, "EXISTS", f"{prefix}{name}{key}") for peer in peers for key in ("count", "bytes")),
               "the keys to reach all peers")
 
 
@@ -263,11 +274,12 @@ def check_directories(given, folder):
         for peer, prefix in zip(peers, PREFIXES):
             # These commands are idempotent, so they can be repeated after an election.
             until_served(peer, "SET", prefix + "new", "tea")
-            until_served(peer, "SADD", prefix + "snapshot:set", "e")
             until_served(peer, "DEL", prefix + "tail:count")
             contents[prefix + "new"] = ["string", "tea", None]
-            contents[prefix + "snapshot:set"][1].append("e")
             del contents[prefix + "tail:count"]
+            if prefix != "raft:":
+                until_served(peer, "SADD", prefix + "snapshot:set", "e")
+                contents[prefix + "snapshot:set"][1].append("e")
         for peer in peers:
             expect_contents(peer, contents)
             expect("damaged" not in peer.log_text(), f"expected {peer.name} to find no damage:\n{peer.log_text()}")

@@ -7,6 +7,7 @@ Fifty clients upload values of N MiB at once: to a peer with room, and to one th
 nothing. The memory of the empty peer does not count.
 """
 
+import itertools
 import re
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,7 @@ from peers.resp import ReplyError, encode
 MIB = 1 << 20
 LIMIT = 32 * MIB
 CLIENTS = 50
+FILLERS = itertools.count() # the keys that fill() writes
 
 
 def process_bytes(peer, name):
@@ -51,9 +53,8 @@ def upload(peer, *commands):
 def fill(peer, share):
     """Writes until this share of the limit is used, or until a write is refused."""
     with peer.client() as client:
-        number = client("DBSIZE")
         while peer.status()["memory"]["used"] < share * LIMIT:
-            client.socket.sendall(b"".join(encode(("SET", (number := number + 1), "v" * 50_000)) for _ in range(8)))
+            client.socket.sendall(b"".join(encode(("SET", next(FILLERS), "v" * 50_000)) for _ in range(8)))
             if {reply_or_error(client) for _ in range(8)} != {"OK"}:
                 return
 

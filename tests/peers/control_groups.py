@@ -20,12 +20,14 @@ import judge
 from client_memory import MIB, process_bytes, publish, upload
 from full_memory import info
 from judge import expect, say
+from peers.contents import stored_keys
 from peers.processes import Cluster, free_ports, within
 from peers.resp import ReplyError, encode
 from raft_group import Admin, ask, until_served
 
 RATIO_MAX = 1.3
 # Each kind gives the command for the n-th write through a peer.
+FACTOR = 3 # the default of --placed-factor
 KINDS = {"sessions": lambda peer, n: ("SET", f"session:{peer}:{n}", os.urandom(4000), "EX", 3600),
          "small": lambda peer, n: ("SET", f"key:{peer}:{n}", os.urandom(100)),
          "large": lambda peer, n: ("SET", f"image:{peer}:{n}", os.urandom(500_000)),
@@ -58,7 +60,7 @@ def control_group(name, limit):
 class Trial:
     def __init__(self, given, cluster, groups, kind):
         self.cluster, self.kind, self.limit = cluster, kind, given.limit * MIB
-        self.admin, self.numbers, self.ratios = Admin(given), itertools.count(), {}
+        self.admin, self.numbers, self.ratios, self.keys = Admin(given), itertools.count(), {}, set()
         ports = free_ports(len(groups))
         for number, (port, group) in enumerate(zip(ports, groups), 1):
             data = cluster.folder / f"data{number}"
@@ -83,7 +85,17 @@ class Trial:
         self.until(lambda: all(peer.answers() and info(peer, "placed_settled") == "1" for peer in self.peers), "all shards to settle")
 
     def entries(self, peer):
-        return until_served(peer, "HLEN", "carts") if self.kind == "hash" else until_served(peer, "DBSIZE")
+        if self.kind == "hash":
+            return until_served(peer, "HLEN", "carts")
+        if self.kind == "placed":
+            return sum(int(info(each, "placed_stored_keys")) - int(info(each, "placed_deleted_keys")) for each in self.peers) / FACTOR
+        with peer.client() as client:
+            return stored_keys(client)
+
+    def next_write(self, peer):
+        command = KINDS[self.kind](peer.number, next(self.numbers))
+        self.keys.add(command[1])
+        return encode(command)
 
     def until_all_have(self, count):
         self.until_settled()
@@ -94,9 +106,9 @@ class Trial:
         written, refusals = 0, 0
         with peer.client() as client:
             while refusals < 5:
-                commands = [encode(KINDS[self.kind](peer.number, next(self.numbers)))]
+                commands = [self.next_write(peer)]
                 while sum(map(len, commands)) < 50_000:
-                    commands.append(encode(KINDS[self.kind](peer.number, next(self.numbers))))
+                    commands.append(self.next_write(peer))
                 client.socket.sendall(b"".join(commands))
                 errors = [str(reply) for _ in commands if isinstance(reply := client.element(), ReplyError)]
                 written += len(commands) - len(errors)
@@ -131,7 +143,8 @@ class Trial:
         say(f"{self.kind:9}{episode:24}" + "".join(f"  {ratio:.2f} ({data // MIB:3} MiB)" for ratio, data in found))
 
     def flush(self):
-        until_served(self.peers[0], "FLUSHALL")
+        with self.peers[0].client() as client:
+            client.pipeline(("DEL", key) for key in self.keys)
         self.until_all_have(0)
         self.until(lambda: all(int(info(peer, "used_memory")) < self.limit / 3 for peer in self.peers), "the keys to be freed")
 

@@ -42,14 +42,15 @@ def main(given, _):
         trial = on_copy("trial", "--copied-data", "separate").start().ready()
         expect(ask(trial, "GET", "a") == ask(trial, "GET", "raft:a") == "1", "expected the copy to have the data")
         expect_alone(trial, peers)
-        ask(trial, "FLUSHALL")
+        for key in "a", "raft:a":
+            ask(trial, "DEL", key)
         ask(trial, "SET", "raft:b", 2, "EX", 3600)
         group = status_of(trial)["cluster_id"]
         trial.kill()
 
         expect_refusal(on_copy(cluster.name), data, "another cluster")
         trial = on_copy("trial").start().ready()
-        expect(until_served(trial, "MGET", "raft:a", "raft:b") == [None, "2"], "expected the copy to keep its changes")
+        expect([until_served(trial, "GET", key) for key in ("raft:a", "raft:b")] == [None, "2"], "expected the copy to keep its changes")
         expect(status_of(trial)["cluster_id"] == group, "expected no second recovery")
         expect_alone(trial, peers)
 

@@ -30,7 +30,7 @@ def queries():
 def make_load(peers):
     for peer in peers:
         with peer.client() as client:
-            client.pipeline([("SET", "tea", 1), ("INCR", "raft:cups"), ("KEYS", "*"), *(("INCR", key) for key in PLACED)])
+            client.pipeline([("SET", "tea", 1), ("INCR", "raft:cups"), ("KEYS", "t*"), *(("INCR", key) for key in PLACED)])
     time.sleep(0.5)
 
 

@@ -45,8 +45,8 @@ def error_of(client, *command):
     return ""
 
 
-def check_memory(one, client):
-    for prefix in "m", "raft:m", "p:{0}", "p:{1}", "p:{2}", "p:{3}":
+def check_memory(client):
+    for prefix in "m", "p:{0}", "p:{1}", "p:{2}", "p:{3}":
         client.pipeline([("SET", prefix + "small", "x"), ("SET", prefix + "large", "x" * 100_000), ("SET", prefix + "gone", 1),
                          ("DEL", prefix + "gone"), ("SET", prefix + "expired", 1, "PX", 1),
                          ("SADD", prefix + "set", *(f"{number:0100}" for number in range(300)))])
@@ -55,10 +55,16 @@ def check_memory(one, client):
         exact = client("MEMORY", "USAGE", prefix + "set", "SAMPLES", 0)
         expect(50 < small < 1000 and 100_000 < large < 140_000 and 30_000 < members < 120_000 and abs(exact - members) < exact / 10
                and gone is None and expired is None, f"expected the sizes of '{prefix}', found {small, large, members, exact, gone, expired}")
-    for command in ("USAGE",), ("USAGE", "m", "SAMPLES"), ("USAGE", "m", "SAMPLES", -1), ("STATS",), ("STATS", "raft:m"):
+    for command in ("USAGE",), ("USAGE", "m", "SAMPLES"), ("USAGE", "m", "SAMPLES", -1), ("STATS",), ("USAGE", "raft:first"):
         expect(error_of(client, "MEMORY", *command).startswith("ERR"), f"expected MEMORY {command} to be refused")
+
+
+def check_memkeys(cluster):
+    """redis-cli scans all keys, so it needs a peer that has only ordinary ones."""
     if not shutil.which("redis-cli"):
         return say("redis-cli is not installed")
+    one = cluster.add(50, free_ports(1)[0], [], cluster="single").start().ready()
+    ask(one, "MSET", "small", "x", "large", "x" * 100_000)
     text = subprocess.run(["redis-cli", "-p", str(one.port), "--memkeys"], capture_output=True, text=True).stdout
     expect(re.search(r"Biggest string found .*large.* has 1\d{5} bytes", text), f"expected the largest key from --memkeys, found:\n{text}")
 
@@ -99,7 +105,8 @@ def check(given, _):
         one, _ = start_peers(cluster, 2, 1)
         check_info(one)
         with one.client() as client:
-            check_memory(one, client)
+            check_memory(client)
+        check_memkeys(cluster)
         check_crashes(cluster)
 
 

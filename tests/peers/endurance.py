@@ -33,10 +33,10 @@ import judge # first, since it extends the search path
 import agreement
 import linearizable
 from endurance_cluster import SIZE, Members, until
-from endurance_load import KINDS, Load
+from endurance_load import KINDS, REGISTERS, Load
 from endurance_memory import expect_level, measure
 from judge import expect, say
-from peers.contents import difference, read_all
+from peers.contents import difference, read_keys
 from peers.processes import Cluster
 from pods_in_order import INSIDE, run_in_namespaces
 
@@ -158,14 +158,15 @@ class Run:
     def read_contents(self):
         """Returns the contents of each peer."""
         contents = []
+        keys = [*SAVED, *REGISTERS, agreement.KEY, *(key for ledger in self.load.ledgers for key in ledger.keys())]
         for peer in self.peers:
             with peer.client() as client:
                 self.load.histories.read_all(client)
-                contents.append(read_all(client))
+                contents.append(read_keys(client, {*keys, *client("KEYS", "live:*")}))
         return contents
 
     def garbage(self):
-        found = {peer.name: (peer.ask("KEYS", "*brief:*"), peer.info("memory")["phoenix_deleted_keys"],
+        found = {peer.name: (peer.ask("KEYS", "brief:*"), peer.info("memory")["phoenix_deleted_keys"],
                              peer.info("placement")["placed_deleted_keys"]) for peer in self.peers}
         return {name: counts for name, counts in found.items() if any(counts)}
 

@@ -17,6 +17,7 @@ from peers.resp import ReplyError
 
 KINDS = ("", "p:") # the prefixes of ordinary and placed keys
 STRINGS_MAX = ELEMENTS_MAX = 200 # for each kind
+COUNTERS = 4
 REGISTERS = [f"raft:register:{number}" for number in range(3)]
 PAUSE = 0.09 # the mean time between two steps of a client, in seconds
 OUTAGES = ("CLUSTERDOWN", "UNKNOWN", "LOADING", "TRYAGAIN")
@@ -33,9 +34,14 @@ class Ledger(partitions.Ledger):
         super().__init__()
         self.prefix = prefix
         self.allowed = {} # for each string, the last confirmed value and all later ones; None stands for a deletion
+        self.strings = set() # all that were ever written, since placed keys cannot be listed
         self.unowned = {"string": [], "element": []}
         self.live = Counter()
         self.confirmed = 0
+
+    def keys(self):
+        names = ["hash", "set", *(f"counter:{number}" for number in range(COUNTERS)), *self.strings]
+        return [f"{self.prefix}live:{name}" for name in names]
 
     def check(self, contents):
         contents = {key.removeprefix(self.prefix): value for key, value in contents.items() if key.startswith(self.prefix + "live:")}
@@ -76,7 +82,7 @@ class Writer:
             self.unconfirmed = []
 
     def count(self):
-        number, amount = self.random.randrange(4), self.random.randint(1, 9)
+        number, amount = self.random.randrange(COUNTERS), self.random.randint(1, 9)
         counter = f"counter:{number}"
         name, command = self.random.choice(((counter, ("INCRBY", self.key(counter), amount)),
                                             (f"hash {number}", ("HINCRBY", self.key("hash"), number, amount))))
@@ -108,11 +114,14 @@ class Writer:
         value = None if deletes else f"value {next(UNIQUE)} ".ljust(self.random.randrange(100), ".")
         allowed = self.ledger.allowed.setdefault(name, [None])
         allowed.append(value)
+        self.ledger.strings.add(name)
         key = self.key(name)
         if deletes:
             self.client("DEL", key)
         elif self.random.random() < 0.7:
             self.client("SET", key, value)
+        elif self.ledger.prefix: # placed keys cannot be in a block
+            self.client("SET", key, value, "EX", 30 * 86400)
         else:
             for reply in self.client.pipeline([("MULTI",), ("SET", key, value), ("EXPIRE", key, 30 * 86400), ("EXEC",)])[-1]:
                 if isinstance(reply, ReplyError):
@@ -172,12 +181,11 @@ class Histories:
 
     def use_lock(self, client):
         token, asked = f"holder-{next(UNIQUE)}", time.monotonic()
-        if fence := locks.acquire(client, token, in_block=True):
+        if fence := locks.acquire(client, token):
             granted = time.monotonic()
             time.sleep(0.05)
-            # The holder relies on half of its lease, since the cluster time can run fast.
-            self.grants.append(Grant(fence, granted, min(time.monotonic(), asked + locks.LEASE_MS / 2000)))
-            locks.release(client, token, lambda: None)
+            self.grants.append(Grant(fence, granted, min(time.monotonic(), asked + locks.LEASE_MS / 1000)))
+            locks.release(client, token)
 
     def read_all(self, client):
         for key in REGISTERS:

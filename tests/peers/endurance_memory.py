@@ -13,6 +13,7 @@ from collections import namedtuple
 
 from endurance_cluster import until
 from judge import expect, say
+from raft_group import send_concurrently
 
 BURST = 1000
 MIB = 1 << 20
@@ -38,8 +39,7 @@ def measure(peers, minute):
     receivers = itertools.cycle(peers)
 
     def write():
-        with next(receivers).client() as client:
-            return client.pipeline(("SET", "raft:burst", number) for number in range(BURST))
+        return send_concurrently(next(receivers), [("SET", "raft:burst", number) for number in range(BURST)])
 
     before, samples = {peer: snapshot_index(peer) for peer in peers}, {}
     for _ in range(600):

@@ -61,7 +61,7 @@ def check_new_limit(peers, count):
         found = dict(line.split(":", 1) for line in ask(peers[0], "INFO", "memory").splitlines() if ":" in line)
         purposes = {name: int(size) for name, size in found.items() if name.startswith("mem_")}
         return (sum(purposes.values()) == int(found["used_memory_rss"]) and purposes["mem_other"] < LIMIT / 4 and
-                min(purposes["mem_consensus_keys"], purposes["mem_raft_logs"], purposes["mem_batch_logs"]) > 0)
+                min(purposes["mem_raft_logs"], purposes["mem_batch_logs"]) > 0)
 
     within(10, is_explained, lambda: f"the lines mem_* to add up, found {ask(peers[0], 'INFO', 'memory')}")
     for peer in peers:

@@ -19,7 +19,7 @@ from judge import expect, say
 from peers.contents import until_equal
 from peers.processes import Cluster, within
 from peers.resp import ReplyError
-from raft_group import start_group, until_served
+from raft_group import send_concurrently, start_group, until_served
 
 DRIVERS = ("uring", "asio", "auto")
 TOLERANCE = 1.10
@@ -211,9 +211,8 @@ def judge_raft_log(given):
 
         def write(mib):
             until_served(peer, "PHOENIX.RAFT", "BARRIER")
-            with peer.client() as client:
-                for _ in range(mib):
-                    client.pipeline([("SET", "raft:key", "v" * 4000)] * 250)
+            for _ in range(mib):
+                send_concurrently(peer, [("SET", "raft:key", "v" * 4000)] * 250)
 
         def until_returned(what):
             within(20, lambda: peer.memory_bytes() - peer.status()["memory"]["used"] < before + (8 << 20),

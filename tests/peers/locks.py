@@ -3,7 +3,7 @@
 
   locks.py PHOENIX_PEER [--seconds N] [--seed N] [--short]
 
-Clients at three peers take a lock (SET NX PX), use a resource that checks fencing numbers, and unlock (WATCH, DEL).
+Clients at three peers take a lock (SET NX PX), use a resource that checks fencing numbers, and unlock (DELEX IFEQ).
 Leases must not overlap. Some holders outstay their lease; they must then be unable to use the resource or to unlock.
 """
 
@@ -53,27 +53,18 @@ class Resource:
             return True
 
 
-def acquire(connection, token, in_block):
-    """Tries to take the lock. Returns its fencing number or None. Uses one MULTI block if `in_block` is true."""
-    take, revision = ("SET", KEY, token, "NX", "PX", LEASE_MS), ("PHOENIX.RAFT", "REVISION", KEY)
-    if in_block:
-        taken, fence = connection.pipeline([("MULTI",), take, revision, ("EXEC",)])[-1]
-        return fence if taken else None
-    if not connection(*take):
+def acquire(connection, token):
+    """Tries to take the lock. Returns its fencing number or None."""
+    if not connection("SET", KEY, token, "NX", "PX", LEASE_MS):
         return None
-    # The fencing number belongs to this holder only if the key still contains `token` after the number was read.
-    fence = connection(*revision)
-    return fence if connection("GET", KEY) == token else None
+    # The lock may have passed on already, and the fencing number is then that of another holder.
+    holder, fence = connection("PHOENIX.RAFT", "REVISION", KEY)
+    return fence if holder == token else None
 
 
-def release(connection, token, pause):
-    """Checks that the key contains `token`, calls pause(), and deletes the key. Returns True if the key was deleted."""
-    connection("WATCH", KEY)
-    if connection("GET", KEY) != token:
-        connection("UNWATCH")
-        return False
-    pause()
-    return connection.pipeline([("MULTI",), ("DEL", KEY), ("EXEC",)])[-1] is not None
+def release(connection, token):
+    """Returns True if the key contained `token`, and was deleted."""
+    return connection("DELEX", KEY, "IFEQ", token) == 1
 
 
 class Holders:
@@ -88,7 +79,7 @@ class Holders:
     def step(self, connection):
         time.sleep(self.random.uniform(0.01, 0.06))
         token, asked = f"holder-{next(self.tokens)}", time.monotonic()
-        fence = acquire(connection, token, self.random.random() < 0.5)
+        fence = acquire(connection, token)
         if fence is None:
             return
         grant = Grant(token, fence, time.monotonic(), asked + LEASE_MS / 1000)
@@ -101,7 +92,7 @@ class Holders:
         time.sleep(self.random.uniform(0, 0.04))
         self.use(grant)
         grant.valid_until = min(grant.valid_until, time.monotonic())
-        release(connection, token, lambda: None)
+        release(connection, token)
 
     def use(self, grant):
         accepted = self.resource.use(grant)
@@ -109,22 +100,17 @@ class Holders:
         return accepted
 
     def oversleep(self, connection, grant):
-        """Pauses in the middle of a release until the next holder has used the resource."""
+        """Pauses until the next holder has used the resource, and then acts as if it still had the lock."""
         def is_replaced():
             return self.resource.users[-1] != grant.token
 
-        def pause():
-            while not is_replaced() and time.monotonic() < self.end:
-                time.sleep(0.01)
-            if is_replaced():
-                expect(not self.use(grant), f"the resource accepted the stale holder {grant}")
-                self.stale += 1
-            else:
-                grant.valid_until = min(grant.valid_until, time.monotonic())
-            was_stale.append(is_replaced())
-
-        was_stale = []
-        expect(not (release(connection, grant.token, pause) and was_stale[0]), f"the stale holder {grant} released the lock of another")
+        while not is_replaced() and time.monotonic() < self.end:
+            time.sleep(0.01)
+        if is_replaced():
+            expect(not self.use(grant), f"the resource accepted the stale holder {grant}")
+            self.stale += 1
+            expect(not connection("SET", KEY, grant.token, "IFEQ", grant.token, "PX", LEASE_MS), f"the stale holder {grant} renewed the lock")
+            expect(not release(connection, grant.token), f"the stale holder {grant} released the lock of another")
 
 
 def judge_locks(given, random):

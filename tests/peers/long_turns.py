@@ -68,7 +68,7 @@ def measure(given, random):
         def count(key):
             one.pipeline(("HINCRBY", key, name, 1) for name in names)
 
-        for prefix, kind in ("", "ordinary"), ("p:", "placed"), ("raft:", "consensus"):
+        for prefix, kind in ("", "ordinary"), ("p:", "placed"):
             yield f"HSET and SADD, {kind}", True, turns.of(
                 lambda: (fill("HSET", prefix + "hash", "v"), fill("SADD", prefix + "set")))
             for command, key in ("HGETALL", "hash"), ("SMEMBERS", "set"):
@@ -77,8 +77,8 @@ def measure(given, random):
         yield "a transfer that changes all fields of a hash", False, turns.of(miss_entries, 1)
         yield "a backup", True, turns.of(
             lambda: Admin(given).expect(0, "Saved", "backup", cluster.folder / "all", at=peers[0]))
-        for prefix, kind in ("", "ordinary"), ("p:", "placed"), ("raft:", "consensus"):
-            yield f"DEL of a hash, {kind}", prefix != "raft:", turns.of(lambda: one("DEL", prefix + "hash"), 2)
+        for prefix, kind in ("", "ordinary"), ("p:", "placed"):
+            yield f"DEL of a hash, {kind}", True, turns.of(lambda: one("DEL", prefix + "hash"), 2)
         yield "HINCRBY", True, turns.of(lambda: (count("expired"), count("deleted")), 3)
         yield "the expiry of a hash of counters", True, turns.of(lambda: remove("PEXPIRE", "expired", 1), 3)
         yield "DEL of a hash of counters", False, turns.of(lambda: remove("DEL", "deleted"), 3)

@@ -3,9 +3,9 @@ if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'admin_leave', 'alerts', 'health', 'verdict', 'pods_in_order', 'systemd_unit',
       'moving_data', 'restore',
-      'diagnostics', 'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
+      'diagnostics', 'copy_joins_production', 'volumes_moved',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'large', 'members',
-      'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
+      'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'consensus_keys',
       'placed_keys', 'slow_commands', 'client_memory', 'full_memory']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)

@@ -17,14 +17,13 @@ BINARY = bytes(range(256)) + b"\r\n"
 
 def fill(server, random):
     with server.client() as client:
-        for prefix in b"", b"raft:":
-            client.pipeline(("SET", prefix + b"n%d" % number, number) for number in range(100 if prefix else 1100))
-            client("MSET", prefix, "", prefix + BINARY, BINARY, prefix + b"large", random.randbytes(1_100_000))
-            client("SADD", prefix + b"set", "", BINARY, *range(700))
-            client("HSET", prefix + b"hash", BINARY, "", *range(1400))
-            client("HSET", prefix + b"wide", *(word for name in "abc" for word in (name, name * 200_000)))
-            for key in b"n1", b"set", b"hash":
-                client("PEXPIREAT", prefix + key, int(time.time() * 1000) + 3_600_000)
+        client.pipeline(("SET", b"n%d" % number, number) for number in range(1100))
+        client("MSET", "", "", BINARY, BINARY, "large", random.randbytes(1_100_000))
+        client("SADD", "set", "", BINARY, *range(700))
+        client("HSET", "hash", BINARY, "", *range(1400))
+        client("HSET", "wide", *(word for name in "abc" for word in (name, name * 200_000)))
+        for key in "n1", "set", "hash":
+            client("PEXPIREAT", key, int(time.time() * 1000) + 3_600_000)
 
 
 def contents(server):
@@ -70,6 +69,14 @@ def check(given, random):
         ask(peer, "FLUSHALL")
         expect(b"errors: 3," in shell(commands, 1).stdout, "expected errors for the list and the other database")
         expect_all(peer)
+
+        with redis.client() as client:
+            client.pipeline([("FLUSHALL",), ("SET", "raft:count", 7), ("SET", "raft:lock", BINARY, "EX", 3600)])
+        shell(commands)
+        with peer.client() as client:
+            count, lock, left = client.pipeline([("INCR", "raft:count"), ("GET", "raft:lock"), ("TTL", "raft:lock")])
+        expect(count == 8 and lock.encode(errors="surrogateescape") == BINARY and 3000 < left <= 3600,
+               f"expected the consensus keys, found {count}, {lock!r} and a TTL of {left}")
 
 
 if __name__ == "__main__":

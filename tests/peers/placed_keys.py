@@ -7,18 +7,18 @@ Four peers with disks keep two copies of each key. One of them is killed, a fift
 """
 
 import re
+import shutil
 import signal
 import socket
-import subprocess
 import time
 
 import judge
 import replies
 from judge import expect, say
 from members import expect_error, until
-from peers.processes import HOST, Cluster, free_ports
-from peers.resp import ReplyError, encode
-from prefixes import expect_equal, run_block, scan, until_refusing
+from peers.processes import Cluster, free_ports
+from peers.resp import encode
+from prefixes import expect_equal, expect_refused_start
 from raft_group import ask
 
 SHARDS, FACTOR = 16, 2
@@ -51,48 +51,42 @@ def restart(peers, flags):
         peer.start()
 
 
+def write_all_keys(client):
+    client.pipeline(("SET", key, key) for key in KEYS)
+
+
 def expect_all_keys(peer):
-    expect(ask(peer, "MGET", *KEYS) == KEYS, f"expected {peer.name} to return all values")
+    with peer.client() as client:
+        expect(client.pipeline(("GET", key) for key in KEYS) == KEYS, f"expected {peer.name} to return all values")
 
 
 class PlacedRequests(replies.Requests):
-    def __init__(self, random, has_scripts):
-        super().__init__(random, True, has_scripts)
+    def __init__(self, random):
+        super().__init__(random, True)
         # The two servers of the comparison see a lifetime of 1 ms end at different times.
-        self.forms = [form for form in self.forms if form[-1] != "1" and form[0] != "KEYS"] + [["KEYS", "*"]]
+        self.forms = [form for form in self.forms if form[-1] != "1" and form.count("K") == 1 and "[keys]" not in form]
+        self.forms += [form.split() for form in ("MSET K V", "MGET K", "UNLINK K", "EXISTS K", "SUNION K", "SINTERCARD 1 K")]
 
 
 class Ordinary(replies.Client):
     """A client of a peer without placed keys, in the role of replies.Server."""
 
-    in_block = False
-
-    def ask(self, words):
-        reply = super().ask(words)
-        self.in_block = words == ["MULTI"] or (self.in_block and words[0] not in ("EXEC", "DISCARD"))
-        return reply
-
     def excuses(self, *_):
         return False
 
 
-def replies_equal_those_for_ordinary_keys(peers, single, random, sessions, has_scripts):
-    requests = PlacedRequests(random, has_scripts)
+def replies_equal_those_for_ordinary_keys(peers, single, random, sessions):
+    requests = PlacedRequests(random)
     for session in range(sessions):
-        # New keys for each session, since another connection need not see the last FLUSHALL yet.
-        requests.KEYS = tuple(f"p:{{{session}}}{number}" for number in range(3))
+        requests.KEYS = tuple(f"p:session{session}:{number}" for number in range(3))
         ours, theirs, protocol = replies.Client(random.choice(peers).port), Ordinary(single.port), random.choice("23")
         for client in ours, theirs:
             client.ask(["HELLO", protocol])
         sent, queued, begun = [], [], time.monotonic()
         for _ in range(150):
             words = requests.draw()
-            if not (theirs.in_block and words[0] in ("KEYS", "DBSIZE", "FLUSHDB")):
-                sent.append(" ".join(words))
-                replies.compare_reply(ours, theirs, queued, words, sent, begun)
-        for client in ours, theirs:
-            for words in ["DISCARD"], ["FLUSHALL"], ["WAIT", str(FACTOR - 1 if client is ours else 0), "20000"]:
-                client.ask(words)
+            sent.append(" ".join(words))
+            replies.compare_reply(ours, theirs, queued, words, sent, begun)
 
 
 def pipelines_equal_those_for_ordinary_keys(peers, single, random):
@@ -103,9 +97,9 @@ def pipelines_equal_those_for_ordinary_keys(peers, single, random):
         for number in range(600):
             key = random.choice(keys)
             usual = [("APPEND", key, number), ("GET", key), ("GETDEL", key), ("SET", key, number), ("SADD", key), ("HLEN", key)]
-            rare = [[("PING",)], [("MGET", *keys)], [("MULTI",), ("INCR", key), ("EXEC",)], [("APPEND", key, "x" * 40_000)]]
+            rare = [[("PING",)], [("MGET", key)], [("MULTI",), ("INCR", keys[-1]), ("EXEC",)], [("APPEND", key, "x" * 40_000)]]
             commands += random.choice(rare) if random.random() < 0.05 else [random.choice(usual)]
-        found, expected = (send_at_once(each, [*commands, ("DEL", *keys)]) for each in (peer, single))
+        found, expected = (send_at_once(each, [*commands, *(("DEL", key) for key in keys)]) for each in (peer, single))
         for command, ours, theirs in zip(commands, found, expected):
             expect(ours == theirs, f"expected {str(theirs)[:200]} for {str(command)[:200]}, found {str(ours)[:200]}")
 
@@ -116,52 +110,28 @@ def send_at_once(peer, commands):
         return [str(client.element()) for _ in commands]
 
 
-def keys_of_one_request_need_one_tag(peer, has_scripts):
-    for command in ("SUNION", "p:a", "p:b"), ("COPY", "p:a", "b"), ("MSETNX", "p:a", 1, "p:b", 1):
-        expect_error(peer, "CROSSSLOT", *command)
-    expect_error(peer, "only for consensus keys", "WATCH", "p:a")
+def a_request_names_one_placed_key(peer):
     with peer.client() as client:
-        expect_equal(run_block(client, ("SET", "p:a", 1), ("EXPIRE", "p:a", 100), ("INCR", "p:{p:a}")), ["OK", 1, 1])
-        for other, error in (("SET", "p:b", 2), "CROSSSLOT"), (("SET", "b", 2), "CROSSSLOT"), (("FLUSHALL",), "placed keys"):
-            try:
-                expect(False, f"expected a refusal, found {run_block(client, ('SET', 'p:a', 2), other)}")
-            except ReplyError as refused:
-                expect(error in str(refused), f"expected {error}, found {refused}")
-        expect_equal(client.pipeline([("GET", "p:a"), ("DEL", "p:a", "p:{p:a}"), ("WAIT", 1, 20_000)]), ["1", 2, 1])
-    if has_scripts:
-        for declared, used in (["p:a"], "p:b"), (["p:a"], "b"), (["b"], "p:b"), ([], "p:b"):
-            expect_error(peer, "CROSSSLOT", "EVAL", "return redis.call('incr', ARGV[1])", len(declared), *declared, used)
-        with peer.client() as client:
-            # The first command has no key, and so must not choose the tag.
-            found = run_block(client, ("SINTERCARD", 0, "p:{b}"), ("EVAL", "return redis.call('incr', 'p:{b}n')", 1, "p:{a}"))
-            expect("CROSSSLOT" in str(found[1]), f"expected the script to be refused, found {found}")
+        client.pipeline([("SET", "p:a", 1), ("SET", "b", 1), ("WAIT", 1, 20_000)])
+    for command in ("DEL", "p:a", "p:{p:a}"), ("DEL", "b", "p:a"), ("MSET", "b", 2, "p:a", 2), ("COPY", "p:a", "c"), ("MGET", "p:a", "raft:a"):
+        expect_error(peer, "a command on a placed key can name only one key", *command)
+    for command in ("KEYS", "*"), ("KEYS", "p:a*"), ("SCAN", 0), ("RANDOMKEY",), ("DBSIZE",), ("FLUSHALL",), ("FLUSHDB",):
+        expect_error(peer, 'would miss the placed keys, which begin with ["p:"]', *command)
+    for command in ("SET", "p:a", 2, "IFEQ", 1), ("DELEX", "p:a", "IFEQ", 1):
+        expect_error(peer, "only on consensus keys", *command)
+    *_, refused, aborted = send_at_once(peer, [("MULTI",), ("SET", "b", 2), ("SET", "p:a", 2), ("EXEC",)])
+    expect("inside MULTI" in refused and "EXECABORT" in aborted, f"expected the block to be refused, found {refused} and {aborted}")
+    with peer.client() as client:
+        expect_equal(client.pipeline([("KEYS", "b*"), ("GETDEL", "b"), ("GETDEL", "p:a"), ("WAIT", 1, 20_000)]), [["b"], "1", "1", 1])
 
 
 def a_key_that_is_too_long_refuses_the_whole_command(peer):
-    for short in "{t}short", "p:{t}short":
-        long = short + "x" * 70_000
-        expect_equal(ask(peer, "SADD", short + "set", "tea"), 1)
-        for command in ("MSET", short, 1, long, 1), ("MSETNX", short, 1, long, 1), ("SMOVE", short + "set", long, "tea"):
-            expect_error(peer, "expected a key of at most", *command)
-        with peer.client() as client:
-            expect_equal(client.pipeline([("EXISTS", short), ("DEL", short + "set"), ("WAIT", 1, 20_000)])[:2], [0, 1])
-
-
-def permissions_hold_at_the_replica(peers, has_scripts):
-    for peer in peers:
-        with peer.client() as client:
-            client("ACL", "SETUSER", f"ann{peer.number}", "on", ">tea", "~p:{t}mine", "+@all", "-eval")
-            source = "return redis.pcall('get', ARGV[1])"
-            sha = client("SCRIPT", "LOAD", source) if has_scripts else None
-            client("AUTH", f"ann{peer.number}", "tea")
-            expect_equal(client("GET", "p:{t}mine"), None)
-            try:
-                expect(False, f"expected a refusal, found {client('GET', 'p:{t}other')}")
-            except ReplyError as refused:
-                expect("NOPERM" in str(refused), f"expected NOPERM, found {refused}")
-            if has_scripts:
-                mine, other = run_block(client, *[("EVALSHA", sha, 1, "p:{t}mine", key) for key in ("p:{t}mine", "p:{t}other")])
-                expect(mine is None and "ACL failure" in str(other), f"expected one refusal, found {mine} and {other}")
+    short, long = "short", "x" * 70_000
+    expect_equal(ask(peer, "SADD", "set", "tea"), 1)
+    for command in ("MSET", short, 1, long, 1), ("MSETNX", short, 1, long, 1), ("SMOVE", "set", long, "tea"), ("SET", "p:" + long, 1):
+        expect_error(peer, "expected a key of at most", *command)
+    with peer.client() as client:
+        expect_equal(client.pipeline([("EXISTS", short), ("DEL", "set")]), [0, 1])
 
 
 def large_values_travel_in_pieces(peers):
@@ -204,25 +174,13 @@ def large_replies_of_a_pipeline_are_fetched_one_by_one(peer):
         client.pipeline([("DEL", f"p:{{{key}}}large"), ("WAIT", 1, 20_000)])
 
 
-def commands_cover_all_kinds(peers):
+def a_connection_reads_its_writes_to_all_kinds(peers):
     ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     with peers[0].client() as client:
-        client("MSET", "a", "a", *[word for key in KEYS for word in (key, key)])
-        expect_equal(client.pipeline([("SET", "raft:a", 1), ("SADD", "p:set", 1), ("DBSIZE",)]), ["OK", 1, len(KEYS) + 3])
-        expect_equal(client("MGET", "p:1", "raft:a", "p:set", "a", "p:none", "p:2"), ["p:1", "1", None, "a", None, "p:2"])
-        expect_equal(scan(client), sorted([*KEYS, "a", "p:set", "raft:a"]))
-        expect_equal(scan(client, "TYPE", "SET"), ["p:set"])
-        expect_equal(client("EXISTS", "p:1", "p:1", "p:2", "p:none", "a", "raft:a"), 5)
-        expect_equal(client("DEL", "p:set", "p:none", "a", "raft:a"), 3)
-    with peers[1].client() as client:
-        client.pipeline([("MSET", "a", "a", *[word for key in KEYS for word in (key, key)]), ("DEL", "a", "p:set"), ("WAIT", 1, 20_000)])
-    for peer in peers:
-        with peer.client() as client:
-            until(lambda: client("DBSIZE") == len(KEYS), f"{peer.name} to count all keys")
-            expect_equal(sorted(client("KEYS", "*")), sorted(KEYS))
-            expect_equal(scan(client, "MATCH", "p:14?"), KEYS[140:150])
-            chosen = set(client.pipeline([("RANDOMKEY",)] * 10))
-            expect(len(chosen) > 1 and chosen <= set(KEYS), f"expected random keys, found {chosen}")
+        write_all_keys(client)
+        expect_equal(client("WAIT", 1, 20_000), 1)
+        for key in "a", "raft:a", "p:a":
+            expect_equal(client.pipeline([("GET", "p:1"), ("INCR", key), ("GET", "p:2"), ("GET", key), ("DEL", key)]), ["p:1", 1, "p:2", "1", 1])
 
 
 def each_peer_holds_its_share(peers):
@@ -230,12 +188,6 @@ def each_peer_holds_its_share(peers):
     shares = [placement_of(peer)["stored_keys"] for peer in peers]
     expect_equal(re.findall(r"db0:keys=(\d+)", ask(peers[0], "INFO", "keyspace")), [str(shares[0])])
     expect(0 < min(shares) and max(shares) < len(KEYS), f"expected each peer to hold a part, found {shares}")
-
-
-def export_has_placed_keys(cluster, peer):
-    admin = judge.program_beside(cluster.program, "admin")
-    exported = subprocess.run([admin, "export", f"{HOST}:{peer.port}"], capture_output=True, check=True).stdout
-    expect_equal(exported.count(b"\r\nSET\r\n"), len(KEYS))
 
 
 def set_expiring_keys(peer, milliseconds):
@@ -298,8 +250,6 @@ def a_replica_is_killed(peers):
     finish_scans = begin_scans(peers[0], dead.held)
     dead.kill()
     finish_scans()
-    # One of two replicas may be stale. The other commands on all keys are in a_shard_without_replicas_is_down().
-    expect_error(peers[0], f"missing nodes: {dead.number} ", "FLUSHALL")
     for peer in peers[:-1]:
         expect_all_keys(peer)
     with peers[0].client() as client:
@@ -324,19 +274,20 @@ def a_shard_without_replicas_is_down(peers):
         peer.kill()
     until(lambda: placement_of(survivor)["awaited_members"] == FACTOR, "the links to close")
     expect_error(survivor, "CLUSTERDOWN", "SET", key, "lost")
-    for command in ("DBSIZE",), ("KEYS", "p:*"), ("SCAN", 0, "COUNT", 4096), ("RANDOMKEY",):
-        expect_error(survivor, "these shards of keyspace 'keys'", *command)
 
 
-def a_change_hides_no_key(cluster, peers):
-    restart(peers[:1], ("--placed-prefix", "p:", "--placed-prefix", "q:", *LAYOUT))
+def the_settings_are_fixed(peers):
+    peer, more = peers[0], ("--placed-prefix", "p:", "--placed-prefix", "q:", *LAYOUT)
+    for flags, found in ((more, '["p:", "q:"]'), (("--placed-prefix", "p:", "--placed-shards", SHARDS), "--placed-factor 3"),
+                         ((), 'found --consensus-prefix ["raft:"]. ')):
+        restart([peer], flags)
+        expect_refused_start(peer, '--placed-factor 2 --placed-prefix ["p:"], with which', found)
+    kept = peer.data.rename(peer.data.with_name("kept"))
+    restart([peer], more)
     until(lambda: '--placed-prefix ["p:", "q:"]' in peers[1].log_text(), "the other peers to refuse one that differs")
-    restart(peers[:1], ("--placed-prefix", "p:", "--placed-shards", SHARDS))
-    expect(peers[0].process.wait(20) == 1 and "--placed-factor 2, as before" in peers[0].log_text(), "expected the factor to be refused")
-    for flags, hidden in ((), 'placed key "p:'), (("--placed-prefix", "", *LAYOUT), 'ordinary key "a"'):
-        restart(peers, flags)
-        for peer in peers:
-            until_refusing(peer, hidden)
+    peer.kill()
+    shutil.rmtree(peer.data)
+    kept.rename(peer.data)
 
 
 def one_round(cluster, random, sessions):
@@ -345,24 +296,21 @@ def one_round(cluster, random, sessions):
     config.write_text(f'placed-prefix = ["p:"]\nplaced-shards = {SHARDS}\nplaced-factor = {FACTOR}\nzone = "north"\n')
     for number, port in enumerate(ports, 1):
         data = cluster.folder / f"data{number}"
-        peer = cluster.add(number, port, ports[:4], options=("--data", data, "--script-overwrite-prefix", "p:"))
+        peer = cluster.add(number, port, ports[:4], options=("--data", data))
         peer.plain, peer.data = peer.command, data
     *peers, fifth = everyone = list(cluster.peers)
-    single = cluster.add(6, free_ports(1)[0], [], options=("--script-overwrite-prefix", "p:"), cluster="single").start()
+    single = cluster.add(6, free_ports(1)[0], [], cluster="single").start()
     restart(peers[1:], PLACED)
     restart(peers[:1], ("--config", config))
     for peer in peers:
         peer.ready()
     until_settled(peers)
-    has_scripts = replies.Client(peers[0].port).ask(["EVAL", "return 1", "0"]) == (b":", b"1")
-    keys_of_one_request_need_one_tag(peers[0], has_scripts)
+    a_request_names_one_placed_key(peers[0])
     a_key_that_is_too_long_refuses_the_whole_command(peers[0])
-    permissions_hold_at_the_replica(peers, has_scripts)
     large_values_travel_in_pieces(peers)
-    commands_cover_all_kinds(peers)
-    export_has_placed_keys(cluster, peers[2])
+    a_connection_reads_its_writes_to_all_kinds(peers)
     set_expiring_keys(peers[0], 1)
-    expect_equal(ask(peers[1], "MGET", "p:brief0", "p:brief1"), [None, None])
+    expect_equal([ask(peers[1], "GET", key) for key in ("p:brief0", "p:brief1")], [None, None])
     for peer in peers:
         peer.held = find_held_keys(peer)
     a_pipeline_is_answered_before_whatever_ends_it(peers[0], random)
@@ -382,20 +330,17 @@ def one_round(cluster, random, sessions):
     say("shards have moved, and the expired keys are freed")
 
     with fifth.client() as client:
-        client("MSET", "a", 1, *[word for key in KEYS for word in (key, key)])
+        write_all_keys(client)
         expect_equal(client("WAITAOF", 1, 1, 20_000), [1, 1])
     with fifth.client() as client:
         expect_equal(client.pipeline([("SET", "a", 1), ("WAITAOF", 1, 4, 20_000)]), ["OK", [1, 4]])
-    a_change_hides_no_key(cluster, everyone)
+    the_settings_are_fixed(everyone)
     restart(everyone, PLACED)
     for peer in everyone:
         expect_all_keys(peer.ready())
     until_settled(everyone)
-    with peers[0].client() as client:
-        expect_equal(client.pipeline([("FLUSHALL",), ("DBSIZE",), ("RANDOMKEY",), ("WAIT", 1, 20_000)]), ["OK", 0, None, 1])
-    expect_equal(ask(fifth, "KEYS", "p:*"), [])
     # These come late, since a deleted counter with a total near 2^63 stays stored, whatever its kind of key.
-    replies_equal_those_for_ordinary_keys(everyone, single.ready(), random, sessions, has_scripts)
+    replies_equal_those_for_ordinary_keys(everyone, single.ready(), random, sessions)
     pipelines_equal_those_for_ordinary_keys(everyone, single, random)
     say(f"{sessions} sessions of random requests agree")
     if sessions > SHORT_SESSIONS:

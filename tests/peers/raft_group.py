@@ -1,5 +1,6 @@
 """Shared code for the tests of `raft:` keys: a group of peers, and clients that reconnect."""
 
+import contextlib
 import subprocess
 import threading
 import time
@@ -7,7 +8,7 @@ import time
 import judge
 from judge import expect
 from peers.processes import HOST, free_ports, within
-from peers.resp import ReplyError
+from peers.resp import ReplyError, encode
 
 
 class Admin:
@@ -68,6 +69,15 @@ def until_served(peer, *command):
         except (OSError, ReplyError) as error:
             expect(time.monotonic() - begun < 30, f"expected {command[0]} to succeed at {peer.name} within 30 s, found: {error}")
             time.sleep(0.005)
+
+
+def send_concurrently(peer, commands, connections=50):
+    """Spreads commands over several connections, so that writes to consensus keys share commits. Returns the replies."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(peer.client()) for _ in range(connections)]
+        for place, client in enumerate(clients):
+            client.socket.sendall(b"".join(map(encode, commands[place::connections])))
+        return [clients[place % connections].reply() for place in range(len(commands))]
 
 
 def is_outage(error):

@@ -124,7 +124,7 @@ def copy_one(peers, operator):
     start([kept, copied])
     with kept.client() as client:
         try:
-            client("WATCH", "raft:tea")
+            client("GET", "raft:tea")
             expect(False, "a peer with a copied directory has voted")
         except ReplyError as error:
             expect(str(error).startswith("CLUSTERDOWN"), f"expected CLUSTERDOWN, found {error}")
@@ -171,7 +171,7 @@ def add_to(member, peers):
 
 def lose_all(peers, operator, admin, folder):
     admin.expect(0, "Saved", "backup", folder / "monday", at=peers[0])
-    fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")
+    fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")[1]
     empty_directories(peers)
     operator.expect(1, "no peer that answers has data", "recover")
     kill(peers)
@@ -183,7 +183,7 @@ def lose_all(peers, operator, admin, folder):
     add_to(peers[0], peers[1:])
     until_all_vote(peers)
     ask(peers[1], "SET", "raft:last", "2")
-    expect(ask(peers[1], "PHOENIX.RAFT", "REVISION", "raft:last") > fence, "expected revisions to go on increasing")
+    expect(ask(peers[1], "PHOENIX.RAFT", "REVISION", "raft:last")[1] > fence, "expected revisions to go on increasing")
 
 
 def roll_back(peers, operator):

@@ -5,7 +5,7 @@
 
 The test sends the same requests to a peer and to that server. First comes a list of commands with their options and
 errors, in RESP2 and RESP3. Each round then sends more than 10,000 random commands on a few ordinary keys, with MULTI
-blocks and expiring keys. As many use consensus keys, with WATCH and a second client. The table `DIFFERENT` and
+blocks and expiring keys. As many use consensus keys, with a second client. The table `DIFFERENT` and
 the class `Server` list the intended differences. The test is skipped if the server is not installed.
 """
 
@@ -33,7 +33,7 @@ DIFFERENT = {
     "SELECT 1": "a peer has one database",
 }
 # Commands whose replies list elements in no defined order. The elements are sorted before the comparison.
-UNORDERED = ("KEYS", "SMEMBERS", "HGETALL", "CONFIG GET", "HKEYS", "HVALS", "SINTER", "SUNION", "SDIFF", "SPOP")
+UNORDERED = ("KEYS", "SMEMBERS", "HGETALL", "CONFIG GET", "HKEYS", "HVALS", "SINTER", "SUNION", "SDIFF")
 
 SCRIPT = """
 PING|PING hello|PING a b|ECHO hi|ECHO|SELECT x|SELECT 0|QUITX|AUTH x|AUTH default x|AUTH nobody x|CLIENT GETNAME
@@ -61,8 +61,8 @@ SISMEMBER h x|HSET s f 1|HSET a f 1|HGET s f|HMGET a f|HGETALL s|HDEL s f|HLEN a
 SET h 1 GET|SETNX s 1|SET h 1 NX|DBSIZE|SCAN 0 COUNT 1000 MATCH nosuch*|SCAN x|SCAN 0 COUNT|SCAN 0 COUNT 0|SCAN 0 COUNT x
 SCAN 0 NOSUCH 1|SCAN 0 MATCH new1 COUNT 1000|SCAN 0 TYPE set COUNT 1000|SCAN 0 TYPE nosuch COUNT 1000|SCAN
 DEL a none|DEL a|DEL|UNLINK x y none|UNLINK|GET a|SET s now-a-string|GET s|TYPE s|SADD s x|DEL s|SADD s x|SMEMBERS s
-EXEC|DISCARD|MULTI|MULTI|WATCH a|SET tx 1|INCR tx|GET tx|INCR s|DEL tx|SET tx 5|EXEC|GET tx|MULTI|NOSUCH|SET tx 6|EXEC|GET tx
-MULTI|SET tx|SET tx 6|EXEC|GET tx|MULTI|SET tx 6|DISCARD|GET tx|MULTI|EXEC|UNWATCH|UNWATCH x|MULTI x|MULTI|DISCARD x|EXEC
+EXEC|DISCARD|MULTI|MULTI|SET tx 1|INCR tx|GET tx|INCR s|DEL tx|SET tx 5|EXEC|GET tx|MULTI|NOSUCH|SET tx 6|EXEC|GET tx
+MULTI|SET tx|SET tx 6|EXEC|GET tx|MULTI|SET tx 6|DISCARD|GET tx|MULTI|EXEC|MULTI x|MULTI|DISCARD x|EXEC
 MULTI|SELECT 0|CLIENT SETNAME ann|CLIENT GETNAME|WAIT 0 0|PING|HGETALL none|SMEMBERS none|EXEC|HMSET hm a 1|HMSET hm a
 HMSET hm a 1 b|HMSET s a 1|HGETALL hm|FLUSHDB NOSUCH|FLUSHDB A B
 SET h text|HGET h a|DEL h|HSET h f v|HGETALL h|RESET|CLIENT GETNAME|NOSUCH|NOSUCH a b|FLUSHALL NOSUCH|FLUSHALL A B|WAIT x 0
@@ -159,8 +159,8 @@ class Client:
 class Server(Client):
     """A client of the other server. Where Valkey has changed a reply of Redis 7.0, a peer follows Redis."""
 
-    # In Valkey, these errors also abort the block.
-    NESTED = {"MULTI": b"ERR MULTI calls can not be nested", "WATCH": b"ERR WATCH inside MULTI is not allowed"}
+    # In Valkey, this error also aborts the block.
+    NESTED = {"MULTI": b"ERR MULTI calls can not be nested"}
 
     def __init__(self, port):
         super().__init__(port)
@@ -263,19 +263,18 @@ class Requests:
     VALUES = ("", "0", "5", "-3", "tea", "007", " 1", "1.5", "-0", "+1", "1e3", "9999999999999999999",
               "9223372036854775807", "9223372036854775806", "-9223372036854775808")
     NO_TIMES = ("0", "-1", "x", "", "1.5", "9223372036854775807", "9223372036854775")
+    FAR_OFF = 33_000_000_000 # a Unix time
     POSITIONS = ("0", "1", "2", "3", "9", "70", "-1", "-2", "-9", "-200")
-    # Sums of these are exact in binary, too. Redis rounds others, such as 1000.1, differently on each architecture.
-    DECIMALS = ("1", "-3", "0.5", "-.25", "+1.125", "1e3", "-125E-3", "007", "-0", "inf", "nan", "", "tea", " 1", "1e")
     # Valkey accepts a range without an end, and checks the arguments before the key. Redis 7.0 does neither.
     VALKEY_FORMS = "BITCOUNT K I|BITCOUNT K N N|BITCOUNT K I I F"
-    # In a form, K is a key, F a field, V a value, N a number, D a decimal, and P a position. I is a position or invalid.
+    # In a form, K is a key, F a field, V a value, N a number, and P a position. I is a position or invalid.
     # EX, PX, EXAT and PXAT are times. For [...], see OPTIONS.
     FORMS = """
 GET K|GET K|GETSET K V|GETDEL K|GETEX K [time]|SET K V [set]|SET K V [set]|SET K V [set]|SETNX K V|SETEX K EX V|PSETEX K PX V|MSET K V K V|MGET K K K
 APPEND K V|STRLEN K|INCR K|DECR K|INCRBY K N|DECRBY K N|DEL K|UNLINK K K|EXISTS K K|TYPE K|DBSIZE|KEYS *|KEYS k[12]|KEYS k[^1]
 SADD K F F|SREM K F F|SMEMBERS K|SCARD K|SISMEMBER K F|SSCAN K 0 [scan]|HSET K F V|HSET K F V F V|HMSET K F V|HGET K F|HMGET K F F|HGETALL K|HDEL K F F
 HLEN K|HINCRBY K F N|HSCAN K 0 [scan]|EXPIRE K EX [expire]|PEXPIRE K PX [expire]|EXPIREAT K EXAT [expire]|PEXPIREAT K PXAT [expire]
-TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNWATCH|SET K|NOSUCH K|FLUSHDB
+TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|SET K|NOSUCH K|FLUSHDB
 HEXISTS K F|HKEYS K|HVALS K|HSTRLEN K F|HSETNX K F V|HRANDFIELD K|HRANDFIELD K I|HRANDFIELD K I WITHVALUES|HRANDFIELD K I F|MSETNX K V K V|MSETNX K V K
 SADD K F F F|SADD K F|SADD K F F|SMISMEMBER K F F|SINTER K [keys]|SUNION K [keys]|SDIFF K [keys]|SINTERCARD 2 K K [limit]|SINTERCARD I K K|SMOVE K K F
 SINTERSTORE K K [keys]|SUNIONSTORE K K [keys]|SDIFFSTORE K K [keys]|SRANDMEMBER K|SRANDMEMBER K I|COPY K K [copy]|TOUCH K K|TIME|DEL K K
@@ -316,12 +315,12 @@ GETRANGE K I I|SUBSTR K N N|GETBIT K I|GETBIT K N|BITCOUNT K|BITCOUNT K P P|BITC
         if part in ("EX", "PX", "EXAT", "PXAT"):
             return [self.time(part)]
         drawn = {"K": self.KEYS, "F": self.FIELDS, "V": self.VALUES, "N": (*self.VALUES, "1", "-1", "100"),
-                 "D": self.DECIMALS, "P": self.POSITIONS, "I": (*self.POSITIONS, "x")}.get(part)
+                 "P": self.POSITIONS, "I": (*self.POSITIONS, "x")}.get(part)
         return [self.random.choice(drawn) if drawn else part]
 
     def time(self, unit):
         """Returns a random time in `unit` (EX, PX, EXAT or PXAT). Returns any other word unchanged."""
-        seconds = self.random.randrange(100, 1_000_000) + (33_000_000_000 if unit.endswith("AT") else 0)
+        seconds = self.random.randrange(100, 1_000_000) + (self.FAR_OFF if unit.endswith("AT") else 0)
         if unit not in ("EX", "PX", "EXAT", "PXAT"):
             return unit
         if self.random.random() < 0.1:
@@ -330,25 +329,17 @@ GETRANGE K I I|SUBSTR K N N|GETBIT K I|GETBIT K N|BITCOUNT K|BITCOUNT K P P|BITC
 
 
 class AgreedRequests(Requests):
-    """Random requests on consensus keys. A block with such keys cannot contain commands like KEYS."""
+    """Random requests on consensus keys. Their deadlines are past or far off, but within the limit of 140 years."""
 
     KEYS = ("raft:1", "raft:2", "raft:3")
-    # SPOP takes all members or none, so that the servers keep the same data. Only decimals are stored in raft:sum.
-    FORMS = Requests.FORMS + """\
-WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F
-RENAME K K|RENAMENX K K|SETRANGE K I V|SPOP K 9|SPOP K 0|SPOP K -2|INCRBYFLOAT K x|HINCRBYFLOAT K F inf|RENAME raft:sum K
-INCRBYFLOAT raft:sum D|INCRBYFLOAT raft:sum D|HINCRBYFLOAT raft:sum a D|HINCRBYFLOAT raft:sum F D|SETEX raft:sum EX D|HSET raft:sum a D
+    VALKEY_FORMS = "GET K"
+    FORMS = """
+GET K|GET K|SET K V [set]|SET K V [set]|SET K V [set]|SETNX K V|SETEX K EX V|PSETEX K PX V|INCR K|DECR K|INCRBY K N|DECRBY K N
+DEL K|UNLINK K|EXISTS K|EXPIRE K EX|PEXPIRE K PX|EXPIREAT K EXAT|PEXPIREAT K PXAT|PEXPIREAT K 5|TTL K|TTL K|PERSIST K|SET K|PING|RESET
 """
-    OTHERS = ("KEYS", "DBSIZE", "FLUSHDB")
-
-    def __init__(self, random, is_valkey):
-        super().__init__(random, is_valkey)
-        # Expiry takes an unknown time, since it needs a Raft log entry. So deadlines here are either past or far off.
-        self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
-        self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
-
-    def is_refused(self, words):
-        return False
+    OPTIONS = {"[set]": "NX|XX|GET|EX EX|PX PX|EXAT EXAT|PXAT PXAT|nx|EX"}
+    NO_TIMES = ("0", "-1", "x", "", "1.5")
+    FAR_OFF = 4_000_000_000
 
 
 def shape(reply):
@@ -423,7 +414,8 @@ def compare_agreed_session(redis_port, peer_port, requests, protocol):
     pairs = [(Client(peer_port), Server(redis_port), []) for _ in range(2)]
     for ours, theirs, _ in pairs:
         for client in ours, theirs:
-            client.ask(["DEL", "raft:sum", *requests.KEYS])
+            for key in requests.KEYS:
+                client.ask(["DEL", key])
             client.ask(["HELLO", protocol])
     sent, begun = [], time.monotonic()
     for _ in range(150):

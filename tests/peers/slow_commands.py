@@ -44,13 +44,13 @@ def run(given, _):
     count = given.rounds
     with Cluster(given.program) as cluster:
         peers = start_group(cluster, 2, ("--placed-prefix", "p:", "--placed-shards", 2, "--placed-factor", 1))
-        for key in "set", "p:set", "raft:set":
-            within(30, lambda: is_served(peers[0], "SADD", key, *range(MEMBERS)), f"{key} to be written")
+        for key in "set", "p:set":
+            within(30, lambda: is_served(peers[0], "SADD", key, *range(MEMBERS if key == "set" else 8 * MEMBERS)), f"{key} to be written")
         commands = {"blocks": lambda _: [("MULTI",), ("SINTERCARD", 8, *["set"] * 8), ("INCR", "count"), ("EXEC",)],
-                    "intersections": lambda prefix: [("SINTERCARD", 8, *[prefix + "set"] * 8)]}
+                    "intersections": lambda prefix: [("SINTERCARD", 1, "p:set") if prefix else ("SINTERCARD", 8, *["set"] * 8)]}
         slow = []
         for name, make in commands.items():
-            for prefix, entry in ("", peers[0]), ("raft:", peers[0]), ("p:", peers[0]), ("p:", peers[1]):
+            for prefix, entry in ("", peers[0]), ("p:", peers[0]), ("p:", peers[1]):
                 if name == "blocks" and prefix:
                     continue
                 one = min(measure(peers, entry, make(prefix), 1, 1) for _ in range(2))

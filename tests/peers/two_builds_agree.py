@@ -13,6 +13,7 @@ from pathlib import Path
 
 import judge
 from judge import expect, say
+from peers.contents import stored_keys
 from peers.processes import HOST, Cluster, free_ports, within
 from peers.resp import ReplyError
 from raft_group import is_outage
@@ -76,12 +77,12 @@ def expect_agreed(peer, expected):
 def check(cluster, admin, turns):
     """Expects all peers to have the writes of `turns` rounds, and equal hashes."""
     written = turns * len(DRIVERS) * KEYS
-    # DBSIZE also counts the counter, the set, the hash and the agreed number.
-    expected = [written + 4, str(written), written, written]
+    # INFO also counts the counter, the set and the hash.
+    expected = [written + 3, str(written), written, written]
     for peer in cluster.peers:
         with peer.client(PATIENCE) as client:
             def counts():
-                return client.pipeline((("DBSIZE",), ("GET", "counter"), ("SCARD", "set"), ("HLEN", "hash")))
+                return [stored_keys(client), *client.pipeline((("GET", "counter"), ("SCARD", "set"), ("HLEN", "hash")))]
 
             within(PATIENCE, lambda: counts() == expected, lambda: f"the counts {expected}, not {counts()}, at {peer.name}")
         expect_agreed(peer, turns * len(DRIVERS))

@@ -68,13 +68,10 @@ BOOST_AUTO_TEST_CASE(discard_and_reset_drop_the_block) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(watch_multi_and_quit_are_not_queued_in_a_block) {
+BOOST_AUTO_TEST_CASE(multi_and_quit_are_not_queued_in_a_block) {
     bench run;
-    BOOST_TEST(run({"WATCH", "a"}).starts_with("-ERR WATCH is supported only for consensus keys"));
-    BOOST_TEST(run({"UNWATCH"}) == ok);
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"MULTI"}) == "-ERR MULTI calls can not be nested\r\n");
-    BOOST_TEST(run({"WATCH", "a"}) == "-ERR WATCH inside MULTI is not allowed\r\n");
     BOOST_TEST(run({"SET", "a", "1"}) == queued);
     BOOST_TEST(run({"EXEC"}) == "*1\r\n+OK\r\n");
     BOOST_TEST(run({"MULTI"}) == ok);
@@ -147,7 +144,7 @@ BOOST_AUTO_TEST_CASE(database_one_flushes_zero) {
     for (const char* const database : {"1", "cache"}) {
         BOOST_TEST(run({"SELECT", database}).starts_with("-ERR"));
         for (const std::string& reply : {run({"FLUSHDB"}), run({"GET", "a"}), run({"SCAN", "0"}),
-                                         run({"DEL", "raft:a"}), run({"WATCH", "raft:a"})}) {
+                                         run({"DEL", "raft:a"})}) {
             BOOST_TEST(reply.starts_with("-ERR this connection's last SELECT was refused"));
         }
         BOOST_TEST(run({"PING"}) == "+PONG\r\n");

@@ -117,16 +117,11 @@ BOOST_AUTO_TEST_CASE(a_copy_reaches_other_peers_with_its_counters_and_its_deadli
 BOOST_AUTO_TEST_CASE(writes_that_would_lose_concurrent_updates_are_refused_with_the_remedy) {
     bench run;
     const std::vector<std::vector<std::string_view>> requests{
-        {"INCRBYFLOAT", "a", "1"},    {"HINCRBYFLOAT", "a", "f", "1"}, {"SETRANGE", "a", "0", "x"},
-        {"RENAME", "a", "b"},         {"RENAMENX", "a", "b"},          {"SPOP", "a", "1"},
-        {"SDIFFSTORE", "a", "a", "b"}};
+        {"SET", "a", "2", "IFEQ", "1"}, {"DELEX", "a", "IFEQ", "1"}};
     for (const auto& each : requests) {
         BOOST_TEST(run(each).find("--consensus-prefix") != std::string::npos, each[0]);
     }
-    run({"MULTI"});
-    run({"SET", "a", "1"});
-    run({"RENAME", "a", "b"});
-    BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT"));
+    BOOST_TEST(run({"SDIFFSTORE", "a", "a", "b"}).find("use another destination") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(decimals_are_exact_to_17_places) {

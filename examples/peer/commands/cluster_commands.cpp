@@ -422,7 +422,7 @@ void run_phoenix_members(call& c) {
 
 void run_phoenix_raft(call& c) {
     if (c.client.runs_block) {
-        refuse("ERR the only PHOENIX.RAFT command allowed inside MULTI is REVISION <key>");
+        refuse("ERR PHOENIX.RAFT is not allowed inside MULTI");
     }
     c.then.what = outcome::kind::agree;
 }

@@ -24,7 +24,7 @@ constexpr std::size_t draw_window = 32;
 
 // --- Reading in steps. A collection is a set or a hash, and its elements are members or fields.
 
-[[nodiscard]] redis_value::page scan_elements(const auto& collection, std::uint64_t cursor,
+[[nodiscard]] redis_value::page scan_elements(const redis_value& collection, std::uint64_t cursor,
                                               std::size_t count) {
     return collection.visible() == redis_value::type::set ? collection.scan_members(cursor, count)
                                                           : collection.scan_fields(cursor, count);
@@ -72,14 +72,6 @@ void begin_reading(call& c, key_list keys, std::function<steps()> read, std::fun
     c.begin(read_then(c, keys, std::move(read), std::move(finish)));
 }
 
-void begin_reading(raft_call& /*c*/, key_list /*keys*/, const std::function<steps()>& read,
-                   const std::function<steps()>& finish = {}) {
-    raft_call::begin(read());
-    if (finish) {
-        raft_call::begin(finish());
-    }
-}
-
 /// A value that belongs to no key.
 struct copied_value {
     void add(std::string_view name, crdt::shared_string text = {}) {
@@ -95,8 +87,7 @@ struct copied_value {
 };
 
 /// Replaces a key by the value, and replies with `result`. Like SADD and HSET, it is not atomic for many elements.
-template <class Call>
-steps store_value(Call c, std::string_view key, copied_value* value, std::size_t result) {
+steps store_value(call c, std::string_view key, copied_value* value, std::size_t result) {
     c.reserve_copy(value->bytes);
     if (!c.keys().remove(key)) {
         c.skip_write();
@@ -108,7 +99,7 @@ steps store_value(Call c, std::string_view key, copied_value* value, std::size_t
             if (value->type == redis_value::type::set) {
                 const std::string_view member = element.key();
                 c.add_members(key, std::span(&member, 1));
-            } else if constexpr (Call::is_ordinary) {
+            } else {
                 const crdt::shared_string& text = element.mapped();
                 c.keys().edit(key, [&](redis_value::editor& target) {
                     value->type == redis_value::type::hash
@@ -145,14 +136,14 @@ steps write_elements(std::vector<Element> elements, Write write) {
     }
 }
 
-steps list_members(const basic_call& c, const auto* set) {
+steps list_members(const call& c, const redis_value* set) {
     c.reply.set(element_count(set));
     return write_elements(set != nullptr ? set->unsorted_members() : std::vector<std::string_view>(),
                           [reply = &c.reply](std::string_view member) { reply->bulk(member); });
 }
 
 /// Writes the beginning of the reply to HGETALL, HKEYS or HVALS. Returns a function that writes one field.
-[[nodiscard]] auto begin_field_list(const basic_call& c, std::size_t size) {
+[[nodiscard]] auto begin_field_list(const call& c, std::size_t size) {
     const bool has_names = !c.is(0, "HVALS");
     const bool has_values = !c.is(0, "HKEYS");
     (has_names && has_values) ? c.reply.map(size) : c.reply.array(size);
@@ -166,7 +157,7 @@ steps list_members(const basic_call& c, const auto* set) {
     };
 }
 
-steps list_fields(const basic_call& c, const auto* hash) {
+steps list_fields(const call& c, const redis_value* hash) {
     auto fields = hash != nullptr ? hash->unsorted_fields() : decltype(hash->unsorted_fields())();
     const auto write = begin_field_list(c, fields.size());
     return write_elements(std::move(fields), write);
@@ -184,8 +175,7 @@ enum class set_operator : std::uint8_t { subtract, intersect, unite };
 
 /// Combines the sets as the command's name says, and stores the members in `result`. If that is null, replies with
 /// their number instead, which is at most `limit`.
-template <class Call>
-steps combine_sets(Call c, key_list keys, copied_value* result, std::size_t limit) {
+steps combine_sets(call c, key_list keys, copied_value* result, std::size_t limit) {
     const auto find = [&c](std::string_view key) {
         return c.find(key, redis_value::type::set);
     };
@@ -206,7 +196,7 @@ steps combine_sets(Call c, key_list keys, copied_value* result, std::size_t limi
             redis_value::page page = find(key)->scan_members(cursor, elements_a_step);
             lookups += page.names.size();
             for (const std::string_view filter : filters) {
-                const auto* const other = find(filter);
+                const redis_value* const other = find(filter);
                 std::erase_if(page.names, [&](std::string_view each) {
                     return (other != nullptr && other->set().contains(each)) != intersects;
                 });
@@ -232,8 +222,7 @@ steps combine_sets(Call c, key_list keys, copied_value* result, std::size_t limi
     }
 }
 
-template <class Call>
-[[nodiscard]] std::function<steps()> combine_into(const Call& c, key_list keys,
+[[nodiscard]] std::function<steps()> combine_into(const call& c, key_list keys,
                                                   const std::shared_ptr<copied_value>& result) {
     return [c, keys, result] {
         *result = copied_value();
@@ -258,8 +247,6 @@ struct sample_options {
     /// A negative count allows repetitions. Without a count, the reply is a single element.
     std::optional<std::int64_t> count = {};
     bool with_values = false;
-    /// If not null, receives the elements, and the reply is a set.
-    std::vector<std::string>* popped = nullptr;
 };
 
 /// Returns a pseudorandom number that is the same in every build.
@@ -267,7 +254,7 @@ struct sample_options {
     return crdt::bytes_hash(std::array{a, b});
 }
 
-[[nodiscard]] std::optional<std::int64_t> sample_count_argument(const basic_call& c) {
+[[nodiscard]] std::optional<std::int64_t> sample_count_argument(const call& c) {
     if (c.count() == 2) {
         return std::nullopt;
     }
@@ -281,7 +268,7 @@ struct sample_options {
 
 /// Returns a random element other than the `taken` ones, without visiting all of a large collection. Precondition:
 /// there are `left` such elements, and at least one.
-[[nodiscard]] std::string_view draw_element(const auto& collection, std::uint64_t random,
+[[nodiscard]] std::string_view draw_element(const redis_value& collection, std::uint64_t random,
                                             const std::set<std::string, std::less<>>& taken,
                                             std::size_t left) {
     std::vector<std::string_view> window;
@@ -296,7 +283,7 @@ struct sample_options {
     return window[static_cast<std::uint32_t>(random) % window.size()];
 }
 
-void write_sampled(const auto& c, const sample_options& options, std::string_view name) {
+void write_sampled(const call& c, const sample_options& options, std::string_view name) {
     if (options.with_values && c.reply.protocol() == 3) {
         c.reply.array(2);
     }
@@ -304,30 +291,21 @@ void write_sampled(const auto& c, const sample_options& options, std::string_vie
     if (options.with_values) {
         write_scalar(c.reply, c.keys().find(c[1])->field(name));
     }
-    if (options.popped != nullptr) {
-        options.popped->emplace_back(name);
-    }
 }
 
-template <class Call>
-steps reply_sample(Call c, sample_options options) {
+steps reply_sample(call c, sample_options options) {
     const std::size_t size = element_count(c.find(c[1], options.type));
-    // A write must not depend on earlier reads, since those are not replicated.
-    const std::uint64_t seed = mix_numbers(static_cast<std::uint64_t>(c.unix_now()),
-                                           options.popped != nullptr ? size : c.next_sample());
+    const std::uint64_t seed = mix_numbers(static_cast<std::uint64_t>(c.unix_now()), c.next_sample());
     const bool repeats = options.count.value_or(1) < 0;
     const auto requested = static_cast<std::size_t>(std::abs(options.count.value_or(1)));
     const std::size_t count = repeats && size > 0 ? requested : std::min(requested, size);
-    if (options.count && options.popped != nullptr) {
-        c.reply.set(count);
-    } else if (options.count) {
+    if (options.count) {
         c.reply.array(options.with_values && c.reply.protocol() == 2 ? 2 * count : count);
     } else if (count == 0) {
         c.reply.null();
     }
     // A few elements are drawn one by one. For more, it is faster to list all.
-    const bool has_cursors = Call::is_ordinary || options.type == redis_value::type::set;
-    if (count <= 1 || (has_cursors && count <= size / elements_a_step)) {
+    if (count <= 1 || count <= size / elements_a_step) {
         std::set<std::string, std::less<>> taken;
         for (std::size_t done = 1; done <= count; ++done) {
             const std::string_view name =
@@ -368,14 +346,14 @@ steps reply_sample(Call c, sample_options options) {
     }
 }
 
-void begin_sample(auto& c, const sample_options& options) {
+void begin_sample(call& c, const sample_options& options) {
     begin_reading(c, c.arguments.subspan(1, 1), [c, options] { return reply_sample(c, options); });
 }
 
 // --- Copying the key `c[1]` to `c[2]`.
 
 /// Returns true if the options of COPY include REPLACE.
-[[nodiscard]] bool parse_copy_options(const basic_call& c) {
+[[nodiscard]] bool parse_copy_options(const call& c) {
     bool replaces = false;
     for (std::size_t index = 3; index < c.count(); ++index) {
         if (c.is(index, "REPLACE")) {
@@ -389,7 +367,7 @@ void begin_sample(auto& c, const sample_options& options) {
     return replaces;
 }
 
-[[nodiscard]] bool can_copy(const auto& c, bool replaces) {
+[[nodiscard]] bool can_copy(const call& c, bool replaces) {
     return type_of(c.keys().find(c[1])) != redis_value::type::none &&
            (replaces || type_of(c.keys().find(c[2])) == redis_value::type::none);
 }
@@ -427,33 +405,10 @@ steps skip_copy(call c) {
     co_return;
 }
 
-void copy_key(call& c, bool replaces) {
-    c.keys().check_start_anew(c[2]);
-    const auto value = std::make_shared<copied_value>();
-    begin_reading(
-        c, c.arguments.subspan(1, 2), [c, replaces, value] { return read_copy(c, replaces, value.get()); },
-        [c, value] { return value->elements.empty() ? skip_copy(c) : store_value(c, c[2], value.get(), 1); });
-}
-
-void replace_destination(const raft_call& c, raft_value value) {
-    c.keys().change(c[2]) = std::move(value.content);
-    c.keys().set_expiry(c[2], value.expiry);
-}
-
-void copy_key(raft_call& c, bool replaces) {
-    const bool copies = can_copy(c, replaces);
-    if (copies) {
-        c.reserve_copy(c.keys().find(c[1])->bytes());
-        replace_destination(c, *c.keys().find(c[1]));
-    }
-    c.reply.integer(copies ? 1 : 0);
-}
-
 } // namespace
 
-template <class Call>
-void run_hgetall(Call& c) {
-    const auto* const hash = c.find(c[1], redis_value::type::hash);
+void run_hgetall(call& c) {
+    const redis_value* const hash = c.find(c[1], redis_value::type::hash);
     const std::size_t size = element_count(hash);
     if (size > sorted_elements_max) {
         return begin_reading(c, c.arguments.subspan(1, 1),
@@ -465,9 +420,8 @@ void run_hgetall(Call& c) {
     }
 }
 
-template <class Call>
-void run_smembers(Call& c) {
-    const auto* const set = c.find(c[1], redis_value::type::set);
+void run_smembers(call& c) {
+    const redis_value* const set = c.find(c[1], redis_value::type::set);
     if (element_count(set) > sorted_elements_max) {
         return begin_reading(c, c.arguments.subspan(1, 1),
                              [c] { return list_members(c, c.find(c[1], redis_value::type::set)); });
@@ -478,41 +432,39 @@ void run_smembers(Call& c) {
     }
 }
 
-template <class Call>
-void run_combine(Call& c) {
+void run_combine(call& c) {
     const key_list keys = c.arguments.subspan(1);
     const auto result = std::make_shared<copied_value>();
     begin_reading(c, keys, combine_into(c, keys, result),
                   [reply = &c.reply, result] { return reply_members(reply, result.get()); });
 }
 
-template <class Call>
-void run_combine_and_store(Call& c) {
+void run_combine_and_store(call& c) {
     const key_list keys = c.arguments.subspan(2);
-    if constexpr (Call::is_ordinary) {
-        if (std::ranges::find(keys, c[1]) != keys.end()) {
-            refuse("ERR storing into one of the source sets would undo the concurrent removals of other "
-                   "peers: use "
-                   "another destination, SADD or SREM, or consensus keys (--consensus-prefix)");
-        }
-        c.keys().check_start_anew(c[1]);
+    if (std::ranges::find(keys, c[1]) != keys.end()) {
+        refuse("ERR storing into one of the source sets would undo the concurrent removals of other "
+               "peers: use "
+               "another destination, SADD or SREM");
     }
+    c.keys().check_start_anew(c[1]);
     const auto result = std::make_shared<copied_value>();
     begin_reading(c, keys, combine_into(c, keys, result),
                   [c, result] { return store_value(c, c[1], result.get(), result->elements.size()); });
 }
 
-template <class Call>
-void run_copy(Call& c) {
+void run_copy(call& c) {
     const bool replaces = parse_copy_options(c);
     if (c[1] == c[2]) {
         refuse("ERR source and destination objects are the same");
     }
-    copy_key(c, replaces);
+    c.keys().check_start_anew(c[2]);
+    const auto value = std::make_shared<copied_value>();
+    begin_reading(
+        c, c.arguments.subspan(1, 2), [c, replaces, value] { return read_copy(c, replaces, value.get()); },
+        [c, value] { return value->elements.empty() ? skip_copy(c) : store_value(c, c[2], value.get(), 1); });
 }
 
-template <class Call>
-void run_hrandfield(Call& c) {
+void run_hrandfield(call& c) {
     const sample_options options{redis_value::type::hash, sample_count_argument(c), c.count() > 3};
     if (c.count() > 4 || (options.with_values && !c.is(3, "WITHVALUES"))) {
         refuse_syntax();
@@ -523,8 +475,7 @@ void run_hrandfield(Call& c) {
     begin_sample(c, options);
 }
 
-template <class Call>
-void run_sintercard(Call& c) {
+void run_sintercard(call& c) {
     const std::int64_t key_count = parse_integer(c[1]).value_or(0);
     if (key_count <= 0) {
         refuse("ERR numkeys should be greater than 0");
@@ -548,62 +499,11 @@ void run_sintercard(Call& c) {
     begin_reading(c, keys, [c, keys, most] { return combine_sets(c, keys, nullptr, most); });
 }
 
-template <class Call>
-void run_srandmember(Call& c) {
+void run_srandmember(call& c) {
     if (c.count() > 3) {
         refuse_syntax();
     }
     begin_sample(c, {.count = sample_count_argument(c)});
-}
-
-template void run_hgetall(call&);
-template void run_hgetall(raft_call&);
-template void run_smembers(call&);
-template void run_smembers(raft_call&);
-template void run_combine(call&);
-template void run_combine(raft_call&);
-template void run_combine_and_store(call&);
-template void run_combine_and_store(raft_call&);
-template void run_copy(call&);
-template void run_copy(raft_call&);
-template void run_hrandfield(call&);
-template void run_hrandfield(raft_call&);
-template void run_sintercard(call&);
-template void run_sintercard(raft_call&);
-template void run_srandmember(call&);
-template void run_srandmember(raft_call&);
-
-void run_rename(raft_call& c) {
-    const raft_value* const source = c.keys().find(c[1]);
-    if (source == nullptr) {
-        refuse("ERR no such key");
-    }
-    const std::optional<unix_milliseconds> expiry = source->expiry;
-    const bool replaces = c.is(0, "RENAME");
-    const bool moves = c[1] != c[2] && can_copy(c, replaces);
-    if (moves) {
-        replace_destination(c, {std::move(c.keys().change(c[1])), expiry});
-        c.keys().remove(c[1]);
-    }
-    replaces ? c.reply.ok() : c.reply.integer(moves ? 1 : 0);
-}
-
-void run_spop(raft_call& c) {
-    if (c.count() > 3) {
-        refuse_syntax();
-    }
-    std::vector<std::string> popped;
-    sample_options options{.popped = &popped};
-    if (c.count() == 3) {
-        options.count = parse_integer(c[2]).value_or(-1);
-        if (options.count < 0) {
-            refuse("ERR value is out of range, must be positive");
-        }
-    }
-    begin_sample(c, options);
-    for (const std::string& each : popped) {
-        c.remove_member(each);
-    }
 }
 
 } // namespace resp

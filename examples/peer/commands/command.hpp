@@ -34,13 +34,12 @@ inline void reply_lines(reply_writer& reply, std::span<const std::string_view> l
 }
 
 /// Returns the type of a value that a keyspace has found, which may be null.
-[[nodiscard]] redis_value::type type_of(const auto* value) noexcept {
+[[nodiscard]] inline redis_value::type type_of(const redis_value* value) noexcept {
     return value != nullptr ? value->visible() : redis_value::type::none;
 }
 
 /// Returns null if the key does not exist. Throws a WRONGTYPE error if it has another type.
-template <class Value>
-[[nodiscard]] const Value* expect_type(const Value* value, redis_value::type type) {
+[[nodiscard]] inline const redis_value* expect_type(const redis_value* value, redis_value::type type) {
     const redis_value::type found = type_of(value);
     if (found != type && found != redis_value::type::none) {
         refuse_type();
@@ -49,7 +48,7 @@ template <class Value>
 }
 
 /// Returns the number of members of a set, or of fields of a hash; 0 for null.
-[[nodiscard]] std::size_t element_count(const auto* collection) {
+[[nodiscard]] inline std::size_t element_count(const redis_value* collection) {
     if (collection == nullptr) {
         return 0;
     }
@@ -66,10 +65,13 @@ struct increment {
 };
 
 /// A request in progress. Its views are valid until the request has been answered.
-struct basic_call {
+struct call {
     /// The command's name, followed by its arguments.
     std::span<const std::string_view> arguments;
     reply_writer& reply;
+    executor& owner;
+    client_state& client;
+    outcome then = {};
     /// The number of elements added, removed or found so far.
     std::int64_t found = 0;
 
@@ -80,15 +82,6 @@ struct basic_call {
     [[nodiscard]] bool is(std::size_t index, std::string_view word) const noexcept {
         return equals_nocase(arguments[index], word);
     }
-};
-
-/// A request on ordinary keys, or on no keys. Its counterpart for consensus keys is `raft_call`.
-struct call : basic_call {
-    static constexpr bool is_ordinary = true;
-
-    executor& owner;
-    client_state& client;
-    outcome then = {};
 
     [[nodiscard]] keyspace& keys() const noexcept { return owner.keys(); }
 
@@ -167,9 +160,6 @@ struct call : basic_call {
     void remove_member(std::string_view member);
 };
 
-/// The handler for ordinary keys of the commands that are safe only on consensus keys.
-void refuse_ordinary(call& c);
-
 /// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
 /// Number of indices that a command scans between two pauses. An index is a slot for one key in the store.
@@ -187,13 +177,10 @@ steps handle_in_steps(call c, std::size_t next, std::size_t width, Handle handle
 
 /// Calls `handle(c, from, to)` for the arguments from `first` on, and then `finish(c)`. An element consists of `width`
 /// arguments. If there are many elements, `handle` gets them in chunks, and other clients are served in between.
-/// An entry of the Raft log is always applied at once.
-template <class Call, class Handle, class Finish>
-void handle_elements(Call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
-    if constexpr (Call::is_ordinary) {
-        if (c.count() - first > elements_a_step * width) {
-            return c.begin(handle_in_steps(c, first, width, handle, finish));
-        }
+template <class Handle, class Finish>
+void handle_elements(call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
+    if (c.count() - first > elements_a_step * width) {
+        return c.begin(handle_in_steps(c, first, width, handle, finish));
     }
     handle(c, first, c.count());
     finish(c);
@@ -221,42 +208,30 @@ void run_select(call& c);
 
 /// Returns a name such as "client|id". Refuses an unknown subcommand, or a wrong number of arguments. Precondition: the
 /// request has an argument.
-std::string_view check_subcommand(const basic_call& c);
+std::string_view check_subcommand(const call& c);
 
 // --- key_commands.cpp
 
 /// Returns the name that the TYPE command reports for this type.
 [[nodiscard]] std::string_view name_of(redis_value::type type) noexcept;
 
-/// For a command on all keys: false if the request is invalid, or if its pattern rules out all of these keys.
-[[nodiscard]] bool covers_prefixes(const key_prefixes& prefixes, const command& what,
-                                   std::span<const std::string_view> request);
+/// Throws command_error if a command on all keys, such as SCAN, could miss consensus keys or placed keys.
+void expect_only_ordinary_keys(executor& run, const command& what, std::span<const std::string_view> request);
 
-/// These are defined for `call` and `raft_call`.
-template <class Call>
-void run_dbsize(Call& c);
-template <class Call>
-void run_flushall(Call& c);
-template <class Call>
-void run_keys(Call& c);
-template <class Call>
-void run_memory(Call& c);
-template <class Call>
-void run_randomkey(Call& c);
-template <class Call>
-void run_scan(Call& c);
-template <class Call>
-void run_hscan(Call& c);
-template <class Call>
-void run_sscan(Call& c);
+void run_dbsize(call& c);
+void run_flushall(call& c);
+void run_keys(call& c);
+void run_memory(call& c);
+void run_randomkey(call& c);
+void run_scan(call& c);
+void run_hscan(call& c);
+void run_sscan(call& c);
 
 // --- transaction.cpp
 
 void run_discard(call& c);
 void run_exec(call& c);
 void run_multi(call& c);
-void run_unwatch(call& c);
-void run_watch(call& c);
 
 // --- conflict_commands.cpp
 

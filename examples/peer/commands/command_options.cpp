@@ -70,10 +70,13 @@ std::int64_t checked_sum(std::int64_t before, std::int64_t amount) {
 string_options::string_options(std::span<const std::string_view> request, command_kind kind) {
     const bool is_set = kind == command_kind::set;
     for (std::size_t i = is_set ? 3 : 2; i < request.size(); ++i) {
-        if (is_set && equals_nocase(request[i], "NX") && !only_known) {
+        if (is_set && equals_nocase(request[i], "NX") && !only_known && !only_equal) {
             only_new = true;
-        } else if (is_set && equals_nocase(request[i], "XX") && !only_new) {
+        } else if (is_set && equals_nocase(request[i], "XX") && !only_new && !only_equal) {
             only_known = true;
+        } else if (is_set && equals_nocase(request[i], "IFEQ") && !only_new && !only_known &&
+                   i + 1 < request.size()) {
+            only_equal = request[++i];
         } else if (is_set && equals_nocase(request[i], "GET")) {
             gets = true;
         } else if (is_set && equals_nocase(request[i], "KEEPTTL") && !unit) {

@@ -53,6 +53,8 @@ struct string_options {
 
     bool only_new = false;
     bool only_known = false;
+    /// The argument of IFEQ.
+    std::optional<std::string_view> only_equal;
     bool gets = false;
     bool keeps_deadline = false;
     bool persists = false;

@@ -211,7 +211,6 @@ void run_reset(call& c) {
     c.client.allows_stale_reads = false;
     c.client.name.clear();
     c.client.block = nullptr;
-    c.client.watched.clear();
     c.client.presence.clear();
     c.client.subscriptions = nullptr;
     c.owner.access().greet(c.client.login);
@@ -249,7 +248,7 @@ void run_hello(call& c) {
 
 void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
                   reply_writer& reply) {
-    call c{{request, reply}, run, client};
+    call c{request, reply, run, client};
     try {
         if (c.is(0, "AUTH")) {
             answer_auth(c);

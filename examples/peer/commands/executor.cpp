@@ -13,7 +13,6 @@
 
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <string>
 #include <system_error>
 
@@ -40,106 +39,87 @@ constexpr unsigned administrative = flag::admin | flag::loading;
 // Sorted by name, since find_command() is a binary search.
 constexpr std::array commands{
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
-            "Appends a string to the value of a key.", run_append},
+            "Appends a string to the value of a key."},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
     command{"bitcount", -2, reading, 1, 1, 1, run_bitcount, "bitmap",
-            "Counts the bits that are set in a string.", run_bitcount},
+            "Counts the bits that are set in a string."},
     command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
             "A container for client connection commands."},
     command{"command", -1, at_any_time, 0, 0, 0, run_command, "server",
             "Returns detailed information about all commands."},
     command{"config", -2, at_any_time, 0, 0, 0, run_config, "server",
             "A container for configuration commands."},
-    command{"copy", -3, adding, 1, 2, 1, run_copy, "generic", "Copies a value and its expiry to another key.",
-            run_copy},
-    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys.",
-            run_dbsize},
+    command{"copy", -3, adding, 1, 2, 1, run_copy, "generic",
+            "Copies a value and its expiry to another key."},
+    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
-            "Subtracts one from the integer value of a key.", run_decr},
+            "Subtracts one from the integer value of a key."},
     command{"decrby", 3, fast_adding, 1, 1, 1, run_decr, "string",
-            "Subtracts a number from the integer value of a key.", run_decr},
-    command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
+            "Subtracts a number from the integer value of a key."},
+    command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
+    command{"delex", -2, fast_writing, 1, 1, 1, run_delex, "string",
+            "Deletes a consensus key if it has a value: IFEQ value."},
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
-    command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string.",
-            run_ping},
+    command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string."},
     command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
             "Runs a MULTI block."},
-    command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
-            run_exists},
-    command{"expire", -3, fast_writing, 1, 1, 1, run_expire<seconds_from_now>, "generic",
-            "Sets the time to live of a key, in seconds.", run_expire<seconds_from_now>},
-    command{"expireat", -3, fast_writing, 1, 1, 1, run_expire<unix_seconds>, "generic",
-            "Sets when a key expires, in seconds since 1970.", run_expire<unix_seconds>},
-    command{"expiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_seconds>, "generic",
-            "Returns when a key expires, in seconds since 1970.", run_ttl<unix_seconds>},
-    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
-            run_flushall},
-    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
-            run_flushall},
-    command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key.",
-            run_get},
-    command{"getbit", 3, fast_reading, 1, 1, 1, run_getbit, "bitmap", "Returns a bit of a string.",
-            run_getbit},
+    command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic",
+            "Counts how many of the keys exist."},
+    command{"expire", -3, fast_writing, 1, 1, 1, run_with_unit<answer_expire, seconds_from_now>, "generic",
+            "Sets the time to live of a key, in seconds."},
+    command{"expireat", -3, fast_writing, 1, 1, 1, run_with_unit<answer_expire, unix_seconds>, "generic",
+            "Sets when a key expires, in seconds since 1970."},
+    command{"expiretime", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, unix_seconds>, "generic",
+            "Returns when a key expires, in seconds since 1970."},
+    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server",
+            "Deletes the ordinary keys that this peer sees."},
+    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server",
+            "Deletes the ordinary keys that this peer sees."},
+    command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key."},
+    command{"getbit", 3, fast_reading, 1, 1, 1, run_getbit, "bitmap", "Returns a bit of a string."},
     command{"getdel", 2, fast_writing, 1, 1, 1, run_getdel, "string",
-            "Returns the string value of a key and deletes the key.", run_getdel},
+            "Returns the string value of a key and deletes the key."},
     command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
-            "Returns the string value of a key and sets when it expires.", run_getex},
-    command{"getrange", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
-            run_getrange},
-    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value.",
-            run_getset},
-    command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash.", run_hdel},
+            "Returns the string value of a key and sets when it expires."},
+    command{"getrange", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string."},
+    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value."},
+    command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash."},
     command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
     command{"hexists", 3, fast_reading, 1, 1, 1, run_hexists, "hash",
-            "Returns 1 if a hash has a field, and 0 otherwise.", run_hexists},
-    command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field.", run_hget},
-    command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash.",
-            run_hgetall},
-    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field.",
-            run_hincrby},
-    command{"hincrbyfloat", 4, fast_adding, 1, 1, 1, refuse_ordinary, "hash",
-            "Adds a decimal number to a field of a consensus key.", run_hincrbyfloat},
-    command{"hkeys", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields of a hash.", run_hgetall},
-    command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash.",
-            run_hlen},
-    command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields.",
-            run_hmget},
-    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash.", run_hmset},
-    command{"hrandfield", -2, reading, 1, 1, 1, run_hrandfield, "hash", "Returns random fields of a hash.",
-            run_hrandfield},
-    command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash.",
-            run_hscan},
-    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash.", run_hset},
-    command{"hsetnx", 4, fast_adding, 1, 1, 1, run_hsetnx, "hash", "Sets a field that does not exist.",
-            run_hsetnx},
+            "Returns 1 if a hash has a field, and 0 otherwise."},
+    command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field."},
+    command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash."},
+    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field."},
+    command{"hkeys", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields of a hash."},
+    command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash."},
+    command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields."},
+    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash."},
+    command{"hrandfield", -2, reading, 1, 1, 1, run_hrandfield, "hash", "Returns random fields of a hash."},
+    command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash."},
+    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash."},
+    command{"hsetnx", 4, fast_adding, 1, 1, 1, run_hsetnx, "hash", "Sets a field that does not exist."},
     command{"hstrlen", 3, fast_reading, 1, 1, 1, run_hstrlen, "hash",
-            "Returns the length of a field's value.", run_hstrlen},
-    command{"hvals", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all values of a hash.", run_hgetall},
-    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key.",
-            run_incr},
+            "Returns the length of a field's value."},
+    command{"hvals", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all values of a hash."},
+    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key."},
     command{"incrby", 3, fast_adding, 1, 1, 1, run_incr, "string",
-            "Adds a number to the integer value of a key.", run_incr},
-    command{"incrbyfloat", 3, fast_adding, 1, 1, 1, refuse_ordinary, "string",
-            "Adds a decimal number to a consensus key.", run_incrbyfloat},
+            "Adds a number to the integer value of a key."},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
-    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern.",
-            run_keys},
-    command{"memory", -2, reading, 2, 2, 1, run_memory, "server", "Estimates the memory of a key: USAGE key.",
-            run_memory},
-    command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
-            run_mget},
-    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
-    command{"msetnx", -3, adding, 1, -1, 2, run_msetnx, "string", "Sets keys if none of them exists.",
-            run_msetnx},
+    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
+    command{"memory", -2, reading, 2, 2, 1, run_memory, "server",
+            "Estimates the memory of a key: USAGE key."},
+    command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys."},
+    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys."},
+    command{"msetnx", -3, adding, 1, -1, 2, run_msetnx, "string", "Sets keys if none of them exists."},
     command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
-    command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic", "Removes the time to live of a key.",
-            run_persist},
-    command{"pexpire", -3, fast_writing, 1, 1, 1, run_expire<milliseconds_from_now>, "generic",
-            "Sets the time to live of a key, in milliseconds.", run_expire<milliseconds_from_now>},
-    command{"pexpireat", -3, fast_writing, 1, 1, 1, run_expire<unix_millis>, "generic",
-            "Sets when a key expires, in milliseconds since 1970.", run_expire<unix_millis>},
-    command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_millis>, "generic",
-            "Returns when a key expires, in milliseconds since 1970.", run_ttl<unix_millis>},
+    command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic",
+            "Removes the time to live of a key."},
+    command{"pexpire", -3, fast_writing, 1, 1, 1, run_with_unit<answer_expire, milliseconds_from_now>,
+            "generic", "Sets the time to live of a key, in milliseconds."},
+    command{"pexpireat", -3, fast_writing, 1, 1, 1, run_with_unit<answer_expire, unix_millis>, "generic",
+            "Sets when a key expires, in milliseconds since 1970."},
+    command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, unix_millis>, "generic",
+            "Returns when a key expires, in milliseconds since 1970."},
     command{"phoenix.backup", -2, static_cast<unsigned>(flag::admin), 0, 0, 0, run_phoenix_backup, "cluster",
             "Sends a backup of all keys, for phoenix-admin."},
     command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
@@ -176,12 +156,12 @@ constexpr std::array commands{
             "Measures the CPU time of each turn of the event loop: START|STOP."},
     command{"phoenix.updates", -1, administrative, 0, 0, 0, run_phoenix_updates, "cluster",
             "Returns the last writes at this peer, newest first: [count]."},
-    command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument.", run_ping},
-    command{"psetex", 4, adding, 1, 1, 1, run_setex<milliseconds_from_now>, "string",
-            "Sets a key with a time to live in milliseconds.", run_setex<milliseconds_from_now>},
+    command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
+    command{"psetex", 4, adding, 1, 1, 1, run_with_unit<answer_setex, milliseconds_from_now>, "string",
+            "Sets a key with a time to live in milliseconds."},
     command{"psubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to patterns."},
-    command{"pttl", 2, fast_reading, 1, 1, 1, run_ttl<milliseconds_from_now>, "generic",
-            "Returns the time to live of a key, in milliseconds.", run_ttl<milliseconds_from_now>},
+    command{"pttl", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, milliseconds_from_now>, "generic",
+            "Returns the time to live of a key, in milliseconds."},
     command{"publish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
             "Sends a message to the subscribers of a channel, at all peers."},
     command{"pubsub", -2, at_any_time, 0, 0, 0, run_pubsub, "pubsub",
@@ -190,85 +170,62 @@ constexpr std::array commands{
             "Ends subscriptions to patterns."},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
-    command{"randomkey", 1, reading, 0, 0, 0, run_randomkey, "generic", "Returns a random key.",
-            run_randomkey},
+    command{"randomkey", 1, reading, 0, 0, 0, run_randomkey, "generic", "Returns a random key."},
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
             "Allows stale reads of consensus keys."},
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
-    command{"rename", 3, writing, 1, 2, 1, refuse_ordinary, "generic", "Renames a consensus key.",
-            run_rename},
-    command{"renamenx", 3, fast_writing, 1, 2, 1, refuse_ordinary, "generic",
-            "Renames a consensus key if the new name is free.", run_rename},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
-    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set.", run_sadd},
-    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys.", run_scan},
-    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
-            run_scard},
-    command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets.",
-            run_combine},
+    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
+    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
+    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
+    command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets."},
     command{"sdiffstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
-            "Stores the difference of sets.", run_combine_and_store},
+            "Stores the difference of sets."},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
-            "Selects the database, which must be 0.", reply_ok},
-    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string.", run_set},
-    command{"setex", 4, adding, 1, 1, 1, run_setex<seconds_from_now>, "string",
-            "Sets a key with a time to live in seconds.", run_setex<seconds_from_now>},
-    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist.",
-            run_setnx},
-    command{"setrange", 4, adding, 1, 1, 1, refuse_ordinary, "string",
-            "Overwrites a part of the string in a consensus key.", run_setrange},
-    command{"sinter", -2, reading, 1, -1, 1, run_combine, "set", "Returns the intersection of sets.",
-            run_combine},
+            "Selects the database, which must be 0."},
+    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string."},
+    command{"setex", 4, adding, 1, 1, 1, run_with_unit<answer_setex, seconds_from_now>, "string",
+            "Sets a key with a time to live in seconds."},
+    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist."},
+    command{"sinter", -2, reading, 1, -1, 1, run_combine, "set", "Returns the intersection of sets."},
     command{"sintercard", -3, reading, 2, counted_keys, 1, run_sintercard, "set",
-            "Returns the size of the intersection of sets.", run_sintercard},
+            "Returns the size of the intersection of sets."},
     command{"sinterstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
-            "Stores the intersection of sets.", run_combine_and_store},
+            "Stores the intersection of sets."},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
-            "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
-    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
-            run_smembers},
+            "Returns 1 if a set has a member, and 0 otherwise."},
+    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
     command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
-            "Returns 1 for each member that a set has, and 0 for the others.", run_smismember},
-    command{"smove", 4, fast_writing, 1, 2, 1, run_smove, "set", "Moves a member to another set.", run_smove},
-    command{"spop", -2, fast_writing, 1, 1, 1, refuse_ordinary, "set",
-            "Removes and returns random members of the set in a consensus key.", run_spop},
+            "Returns 1 for each member that a set has, and 0 for the others."},
+    command{"smove", 4, fast_writing, 1, 2, 1, run_smove, "set", "Moves a member to another set."},
     command{"spublish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
             "Sends a message to the subscribers of a shard channel, at all peers."},
-    command{"srandmember", -2, reading, 1, 1, 1, run_srandmember, "set", "Returns random members of a set.",
-            run_srandmember},
-    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set.", run_srem},
-    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set.",
-            run_sscan},
+    command{"srandmember", -2, reading, 1, 1, 1, run_srandmember, "set", "Returns random members of a set."},
+    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set."},
+    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set."},
     command{"ssubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to shard channels."},
-    command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string", "Returns the length of a string value.",
-            run_strlen},
+    command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string",
+            "Returns the length of a string value."},
     command{"subscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to channels."},
-    command{"substr", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
-            run_getrange},
-    command{"sunion", -2, reading, 1, -1, 1, run_combine, "set", "Returns the union of sets.", run_combine},
-    command{"sunionstore", -3, adding, 1, -1, 1, run_combine_and_store, "set", "Stores the union of sets.",
-            run_combine_and_store},
+    command{"substr", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string."},
+    command{"sunion", -2, reading, 1, -1, 1, run_combine, "set", "Returns the union of sets."},
+    command{"sunionstore", -3, adding, 1, -1, 1, run_combine_and_store, "set", "Stores the union of sets."},
     command{"sunsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
             "Ends subscriptions to shard channels."},
     command{"time", 1, of_connections, 0, 0, 0, run_time, "server",
-            "Returns the time in seconds and microseconds.", run_time},
-    command{"touch", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
-            run_exists},
-    command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl<seconds_from_now>, "generic",
-            "Returns the time to live of a key, in seconds.", run_ttl<seconds_from_now>},
-    command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key.", run_type},
-    command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
+            "Returns the time in seconds and microseconds."},
+    command{"touch", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist."},
+    command{"ttl", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, seconds_from_now>, "generic",
+            "Returns the time to live of a key, in seconds."},
+    command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key."},
+    command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
     command{"unsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
             "Ends subscriptions to channels."},
-    command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH.",
-            reply_ok},
     command{"wait", 3, none, 0, 0, 0, run_wait, "generic",
             "Waits until other nodes hold this connection's last write."},
     command{"waitaof", 4, none, 0, 0, 0, run_waitaof, "generic",
             "Waits until this connection's last write is on the disks of this and other nodes."},
-    command{"watch", -2, of_blocks, 1, -1, 1, run_watch, "transactions",
-            "Lets EXEC run a block only if these keys have not changed. Supported for consensus keys."},
 };
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
@@ -277,15 +234,6 @@ constexpr std::size_t command_name_max =
     std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
 /// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
 constexpr std::size_t quoted_bytes_max = 128;
-
-std::string needs_consensus(std::string_view name) {
-    return fmt::format(
-        "ERR '{}' works only on consensus keys, since it could lose or repeat a concurrent update at "
-        "another peer: name the key's prefix in --consensus-prefix",
-        lower_case(name));
-}
-
-constexpr std::string_view mixed_keys_error = "ERR a command can use either consensus keys or ordinary keys";
 
 std::string unknown_command(std::span<const std::string_view> request) {
     std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ",
@@ -336,10 +284,6 @@ void refuse(const std::string& text) {
     throw command_error(text.size() <= bytes_max ? text : text.substr(0, bytes_max) + "...");
 }
 
-void refuse_ordinary(call& c) {
-    refuse(needs_consensus(c[0]));
-}
-
 void refuse_syntax() {
     throw command_error("ERR syntax error");
 }
@@ -371,59 +315,30 @@ std::int64_t integer_argument(std::string_view text) {
 
 namespace {
 
-/// True for the commands that clients send with the keys from a SCAN, and that treat each key on its own.
-[[nodiscard]] bool takes_mixed_keys(const command& what) noexcept {
-    constexpr std::array<std::string_view, 5> names{"del", "exists", "mget", "touch", "unlink"};
-    return std::ranges::find(names, what.name) != names.end();
+[[nodiscard]] std::string_view kind_name(key_kind kind) noexcept {
+    return kind == key_kind::consensus ? "consensus" : kind == key_kind::placed ? "placed" : "ordinary";
 }
 
-constexpr std::string_view cross_slot_error =
-    "CROSSSLOT Keys in request don't hash to the same slot: a command or block that uses a placed key "
-    "can use only placed keys with the same {tag}";
-
-/// Returns the kind of keys that a request uses. Refuses the request if it mixes kinds of keys or the hash tags of placed
-/// keys, or if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
+/// Returns the kind of the keys that a request names; `ordinary` if there are none. Refuses a request with several keys
+/// unless all are ordinary.
 [[nodiscard]] key_kind kind_of_keys(const executor_options& options, const command& what,
-                                    std::span<const std::string_view> request, bool may_span = false) {
+                                    std::span<const std::string_view> request) {
     if (what.first_key == 0) {
-        const key_prefixes& consensus = options.consensus_prefixes;
-        if (is_revision_request(request)) {
-            if (!consensus.matches(request[2])) {
-                refuse(fmt::format("ERR expected a key that begins with one of {}, found {}",
-                                   consensus.to_string(), request[2]));
-            }
-            return key_kind::consensus;
-        }
-        return what.raft_handler != nullptr && !what.uses_all_keys() ? key_kind::none : key_kind::ordinary;
+        return key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
     const std::size_t end = what.end_of_keys(request);
-    if (end == first) [[unlikely]] {
-        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
-    }
-    const key_kind kind = options.kind_of(request[first]);
-    bool is_split = false;
-    for (std::size_t at = first + step; at < end; at += step) {
-        const key_kind other = options.kind_of(request[at]);
-        if (other != kind ||
-            (kind == key_kind::placed && hash_tag(request[at]) != hash_tag(request[first]))) {
-            if (may_span && takes_mixed_keys(what)) {
-                return key_kind::both;
+    for (std::size_t at = first; at < end; at += step) {
+        if (const key_kind kind = options.kind_of(request[at]); kind != key_kind::ordinary) {
+            if (end - first > step) {
+                refuse(fmt::format("ERR a command on a {} key can name only one key, found {} among several",
+                                   kind_name(kind), quote_key(request[at].substr(0, quoted_bytes_max))));
             }
-            if (kind == key_kind::consensus || other == key_kind::consensus) {
-                refuse(std::string(mixed_keys_error));
-            }
-            if (!may_span || what.name != "mset") {
-                refuse(std::string(cross_slot_error));
-            }
-            is_split = true;
+            return kind;
         }
     }
-    if (kind == key_kind::consensus && what.name != "watch" && what.raft_handler == nullptr) {
-        refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
-    }
-    return is_split ? key_kind::both : kind;
+    return key_kind::ordinary;
 }
 
 /// Refuses SELECT of another database than 0, and the commands on keys that follow it. SELECT is refused before it is
@@ -439,10 +354,6 @@ void check_database(const client_state& client, const command& what,
             "ERR this connection's last SELECT was refused, since the only database is 0: send SELECT 0 to "
             "use its keys");
     }
-}
-
-[[noreturn]] void refuse_all_placed_keys(const command& what) {
-    refuse(fmt::format("ERR '{}' would cover placed keys, which it cannot in a block", what.name));
 }
 
 [[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
@@ -510,7 +421,6 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
     }
     if (equals_nocase(request[0], "exec")) {
         client.block = nullptr;
-        client.watched.clear();
         reply.error("EXECABORT Transaction discarded because of: " +
                     std::string(why.substr(why.starts_with("ERR ") ? 4 : 0)));
         return {};
@@ -556,7 +466,7 @@ outcome executor::execute(client_state& client, const command* named,
         return {};
     }
     const command* found = nullptr;
-    key_kind keys = key_kind::none;
+    key_kind keys = key_kind::ordinary;
     try {
         found = &expect_command(named, request);
         if (!client.login.is_authenticated && !found->has(command_flag::no_auth)) [[unlikely]] {
@@ -566,91 +476,33 @@ outcome executor::execute(client_state& client, const command* named,
             expect_subscriber_command(*found);
         }
         check_database(client, *found, request);
-        keys = kind_of_keys(options_, *found, request, client.block == nullptr);
-        if (found->first_key == 0) {
-            keys = kind_of_keyless(client, *found, request, keys);
+        keys = kind_of_keys(options_, *found, request);
+        if (keys != key_kind::ordinary && client.block != nullptr) {
+            refuse(
+                fmt::format("ERR expected only ordinary keys inside MULTI, found a {} key", kind_name(keys)));
         }
         // Consensus keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::consensus) {
             refuse_if_loading(*found);
-        } else if (peers_.is_changing_prefixes()) {
-            refuse_loading(peers_);
+        }
+        if (found->uses_all_keys()) [[unlikely]] {
+            expect_only_ordinary_keys(*this, *found, request);
         }
         refuse_if_full(*found);
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
-        return queue(client, *found, keys, request, reply);
+        client.block->add(request);
+        reply.simple("QUEUED");
+        return {};
     }
     ++executed_commands_;
-    if (keys == key_kind::consensus && client.block == nullptr) {
+    if (keys != key_kind::ordinary) {
         client.last = found;
-        return {.what = outcome::kind::agree};
-    }
-    if (keys == key_kind::both) [[unlikely]] {
-        client.last = found;
-        return {.what = outcome::kind::span};
-    }
-    if (keys == key_kind::placed && found->handler != run_watch && found->handler != refuse_ordinary) {
-        client.last = found;
-        return {.what = outcome::kind::place};
+        return {.what = keys == key_kind::consensus ? outcome::kind::agree : outcome::kind::place};
     }
     return run(client, *found, request, reply);
-}
-
-outcome executor::queue(client_state& client, const command& what, key_kind keys,
-                        std::span<const std::string_view> request, reply_writer& reply) {
-    transaction& block = *client.block;
-    if (keys != key_kind::consensus && what.handler == refuse_ordinary) {
-        // The rest of the block must not run without this command.
-        return refuse_request(client, request, needs_consensus(what.name), reply);
-    }
-    const bool is_placed = keys == key_kind::placed;
-    if (is_placed ? !block.join_placed(request[static_cast<std::size_t>(what.first_key)])
-                  : !block.join(keys)) {
-        constexpr std::string_view mixed_error =
-            "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
-            "commands that it can contain are PING, ECHO, SELECT, TIME and UNWATCH";
-        const bool has_placed = is_placed || block.keys() == key_kind::placed;
-        return refuse_request(client, request, has_placed ? cross_slot_error : mixed_error, reply);
-    }
-    block.add(request);
-    reply.simple("QUEUED");
-    return {};
-}
-
-key_kind executor::kind_of_keyless(const client_state& client, const command& what,
-                                   std::span<const std::string_view> request, key_kind usual) const {
-    if (!what.uses_all_keys()) {
-        const bool spans = what.handler == run_exec && client.block != nullptr && client.block->is_spanning();
-        return spans ? key_kind::both : usual;
-    }
-    if (options_.consensus_prefixes.matches_all() && client.block != nullptr) {
-        return key_kind::consensus;
-    }
-    const bool spans_placed = spans_placed_keys(what, request);
-    if (spans_placed && client.block != nullptr) {
-        refuse_all_placed_keys(what);
-    }
-    return spans_placed || spans_consensus_keys(what, request) ? key_kind::both : usual;
-}
-
-bool executor::spans_consensus_keys(const command& what, std::span<const std::string_view> request) const {
-    const key_prefixes& prefixes = options_.consensus_prefixes;
-    // A cluster that does not use Raft has no group to ask.
-    const bool needs_group = prefixes.matches_all() || peers_.consensus_keys() != nullptr;
-    return needs_group && covers_prefixes(prefixes, what, request);
-}
-
-bool executor::spans_placed_keys(const command& what, std::span<const std::string_view> request) const {
-    return !options_.placed_prefixes.empty() && covers_prefixes(options_.placed_prefixes, what, request);
-}
-
-outcome executor::run_locally(client_state& client, std::span<const std::string_view> request,
-                              reply_writer& reply) {
-    refuse_if_loading(*client.last);
-    return run(client, *client.last, request, reply);
 }
 
 std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
@@ -666,7 +518,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
         bytes = has_one_key ? bytes + element : std::max(bytes, element);
     }
     // APPEND writes the whole value.
-    const redis_value* const found = what.handler == &run_append<call> ? keys_->find(request[1]) : nullptr;
+    const redis_value* const found = what.handler == run_append ? keys_->find(request[1]) : nullptr;
     if (found != nullptr && found->visible() == redis_value::type::string) {
         scalar::digits room;
         bytes += found->string().text(room).size();
@@ -719,7 +571,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
             client.has_written = true;
             client.is_last_write_placed = false;
         }
-        call under_way{{request, reply}, *this, client};
+        call under_way{request, reply, *this, client};
         const replication::operation_label label(updates_, what.name);
         what.handler(under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
@@ -786,13 +638,8 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     client_state caller;
     try {
         const command& what = find(caller, request);
-        if (const key_kind keys = kind_of_keys(options_, what, request);
-            keys == key_kind::consensus || keys == key_kind::placed) {
-            refuse(fmt::format("ERR {} keys can be used only by Redis clients",
-                               keys == key_kind::placed ? "placed" : "consensus"));
-        }
-        if (peers_.is_changing_prefixes()) {
-            refuse_loading(peers_);
+        if (const key_kind keys = kind_of_keys(options_, what, request); keys != key_kind::ordinary) {
+            refuse(fmt::format("ERR {} keys can be used only by Redis clients", kind_name(keys)));
         }
         refuse_if_full(what);
         ++executed_commands_;
@@ -802,52 +649,18 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     }
 }
 
-std::unique_ptr<transaction> executor::admit_on_shard(const raft_request& wanted) {
-    auto block = std::make_unique<transaction>(std::numeric_limits<std::size_t>::max());
-    for (const std::vector<std::string>& each : wanted.commands) {
-        const std::vector<std::string_view> request(each.begin(), each.end());
-        const command* const what = request.empty() ? nullptr : find_command(request[0]);
-        if (what == nullptr || !what->accepts(request.size()) || what->raft_handler == nullptr) {
-            refuse("ERR this request is not supported for placed keys");
-        }
-        refuse_if_full(*what);
-        if (wanted.is_block) {
-            block->add(request);
-        }
-    }
-    return wanted.is_block ? std::move(block) : nullptr;
-}
-
-auto executor::enter_shard(keyspace& shard) noexcept {
+void executor::run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
+                            reply_writer& reply) {
     is_on_shard_ = true;
-    return scope_guard([this, ordinary = std::exchange(keys_, &shard)] {
+    const scope_guard restore([this, ordinary = std::exchange(keys_, &shard)] {
         keys_ = ordinary;
         is_on_shard_ = false;
     });
-}
-
-void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply) {
-    if (wanted.commands.empty()) {
-        return;
-    }
-    const auto restore = enter_shard(shard);
-    client_state caller;
-    caller.protocol = wanted.protocol;
     try {
-        caller.block = admit_on_shard(wanted);
+        refuse_if_full(what);
     } catch (const command_error& refused) {
         return reply.error(refused.what());
     }
-    std::vector<std::string_view> request(1, "exec");
-    if (!wanted.is_block) {
-        request.assign(wanted.commands.front().begin(), wanted.commands.front().end());
-    }
-    run_to_end(caller, *find_command(request[0]), request, reply);
-}
-
-void executor::run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
-                            reply_writer& reply) {
-    const auto restore = enter_shard(shard);
     client_state caller;
     caller.protocol = reply.protocol();
     run_to_end(caller, what, request, reply);

@@ -14,6 +14,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include <peer/commands/access_control.hpp>
@@ -22,10 +23,8 @@
 #include <peer/commands/transaction.hpp>
 #include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/keyspace.hpp>
-#include <peer/keyspace/placed_settings.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
-#include <peer/protocol/raft_request.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -45,7 +44,6 @@ namespace net = phoenix::net;
 namespace replication = phoenix::replication;
 
 struct command;
-class raft_keyspace;
 
 /// The name and the value of an entry of PHOENIX.PRESENCE.
 using named_value = std::pair<std::string, std::string>;
@@ -85,14 +83,8 @@ public:
         return "Redis is loading the dataset in memory";
     }
 
-    /// True while a loading peer also refuses commands on consensus keys (prefix_change.hpp).
-    [[nodiscard]] virtual bool is_changing_prefixes() const noexcept { return false; }
-
-    /// Returns this peer's copy of the consensus keys, which may be stale; null unless it is a member of their group.
-    [[nodiscard]] virtual const raft_keyspace* consensus_keys() const { return nullptr; }
-
-    /// False while that copy is being restored from a snapshot.
-    [[nodiscard]] virtual bool has_all_consensus_keys() const noexcept { return true; }
+    /// See raft_frontend::may_have_keys().
+    [[nodiscard]] virtual bool may_have_consensus_keys() const { return false; }
 
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
@@ -164,8 +156,10 @@ struct client_state {
     bool has_skipped_write = false;
     /// True if `mark` stands for such a write. WAIT then waits for all data of this peer.
     bool needs_barrier = false;
-    /// The log entry of the client's last write to consensus keys; 0 if there was none.
+    /// A log entry at or after the client's last write to consensus keys; 0 if there was none.
     replication::raft::log_index last_raft_write;
+    /// That write, if its outcome is unknown.
+    std::optional<replication::raft::operation_id> unsettled_raft_write;
     /// True if the client's last write was to placed keys.
     bool is_last_write_placed = false;
     /// True if the client has written since its last replies were sent.
@@ -176,14 +170,10 @@ struct client_state {
     std::unique_ptr<transaction> block;
     /// True while a block runs.
     bool runs_block = false;
-    /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
-    watched_keys watched;
     /// True after READONLY: reads of consensus keys may be stale.
     bool allows_stale_reads = false;
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
-    /// A block on consensus keys or placed keys, from EXEC until raft_connection or placed_connection takes it.
-    std::unique_ptr<transaction> raft_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;
@@ -224,9 +214,8 @@ struct outcome {
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
         sync,  ///< the caller fetches all keys of `peer`, and replies with their number
-        agree, ///< the caller passes the request to raft_connection or raft_frontend
+        agree, ///< the caller passes the request to answer_consensus() or raft_frontend
         place, ///< the caller passes the request to placed_connection
-        span,  ///< the caller passes the request to raft_frontend::span()
         visit, ///< the caller passes the request to answer_conflicts()
         login, ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
     };
@@ -238,6 +227,8 @@ struct outcome {
     bool needs_local = false;
     node_id peer = 0;
 };
+
+enum class key_kind : std::uint8_t { ordinary, consensus, placed };
 
 struct executor_options {
     /// Refuses SET with NX and an expiry. Clients use that command as a lock, but it may succeed at two peers at once.
@@ -288,13 +279,6 @@ public:
     [[nodiscard]] static const command* look_up(const client_state& client,
                                                 std::span<const std::string_view> request) noexcept;
 
-    /// Runs the part of a request with outcome::kind::span that needs no other peer. Throws like refuse_if_loading().
-    [[nodiscard]] outcome run_locally(client_state& client, std::span<const std::string_view> request,
-                                      reply_writer& reply);
-
-    /// Throws command_error if this peer is loading, unless the command is allowed then.
-    void refuse_if_loading(const command& what) const;
-
     /// Continues a request that has paused. The request must still be valid, and `reply` must be the same object.
     [[nodiscard]] outcome resume(client_state& client, reply_writer& reply);
 
@@ -304,22 +288,12 @@ public:
     /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no login.
     void run_trusted(std::span<const std::string_view> request, reply_writer& reply);
 
-    /// Runs a request on placed keys without pausing. Errors become the reply. A request
-    /// without commands has no reply.
-    void run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply);
-
-    /// Like the overload above, for one command with a raft_handler that this peer has admitted.
+    /// Runs a request on a placed key without pausing. Errors become the reply. Precondition: `what` accepts it.
     void run_on_shard(keyspace& shard, const command& what, std::span<const std::string_view> request,
                       reply_writer& reply);
 
     /// True during run_on_shard().
     [[nodiscard]] bool is_on_shard() const noexcept { return is_on_shard_; }
-
-    /// For a command on all keys, these tell whether the request needs the Raft group, and the placed keys.
-    [[nodiscard]] bool spans_consensus_keys(const command& what,
-                                            std::span<const std::string_view> request) const;
-    [[nodiscard]] bool spans_placed_keys(const command& what,
-                                         std::span<const std::string_view> request) const;
 
     /// Applies executor_options::strict_nx to a SET with NX and an expiry.
     void check_lock_attempt(std::string_view key);
@@ -330,10 +304,6 @@ public:
     [[nodiscard]] access_control& access() noexcept { return access_; }
 
     [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
-
-    [[nodiscard]] bool is_consensus_key(std::string_view key) const noexcept {
-        return options_.consensus_prefixes.matches(key);
-    }
 
     void prefetch(std::span<const std::span<const std::string_view>> group) { keys_->prefetch(group); }
 
@@ -388,14 +358,8 @@ private:
     /// arguments is wrong.
     [[nodiscard]] const command& find(const client_state& client,
                                       std::span<const std::string_view> request) const;
-    /// Returns the kind of keys for a request without named keys. `usual` is the kind without a Raft group.
-    [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
-                                           std::span<const std::string_view> request, key_kind usual) const;
-    /// Adds a request to the client's block, or refuses it.
-    outcome queue(client_state& client, const command& what, key_kind keys,
-                  std::span<const std::string_view> request, reply_writer& reply);
-    /// Returns the commands of a request from another peer as a block. Throws command_error.
-    [[nodiscard]] std::unique_ptr<transaction> admit_on_shard(const raft_request& wanted);
+    /// Throws command_error if this peer is loading, unless the command is allowed then.
+    void refuse_if_loading(const command& what) const;
     void refuse_if_full(const command& what);
     outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                            std::string_view why, reply_writer& reply);
@@ -405,8 +369,6 @@ private:
     /// Like run(), but never pauses.
     void run_to_end(client_state& client, const command& what, std::span<const std::string_view> request,
                     reply_writer& reply);
-    /// Makes keys() return those of a shard for as long as the result lives.
-    [[nodiscard]] auto enter_shard(keyspace& shard) noexcept;
     /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
     template <class Act>
     outcome reply_from(std::size_t begin, reply_writer& reply, Act&& act);

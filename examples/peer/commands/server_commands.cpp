@@ -3,7 +3,6 @@
 #include <peer/commands/command.hpp>
 #include <peer/commands/heap.hpp>
 #include <peer/commands/pubsub_commands.hpp>
-#include <peer/keyspace/raft_keyspace.hpp>
 
 #include <fmt/format.h>
 
@@ -99,14 +98,9 @@ std::string operating_system() {
     return fmt::format("{} {} {}", system.sysname, system.release, system.machine);
 }
 
-/// INFO must work without a majority, so the counts of the consensus keys may be stale.
 std::string describe_keyspace(const call& c) {
     std::size_t keys = c.keys().size();
-    std::size_t expiring = c.keys().expiring();
-    if (const raft_keyspace* const consensus = c.owner.peers().consensus_keys()) {
-        keys += consensus->size();
-        expiring += consensus->expiring();
-    }
+    const std::size_t expiring = c.keys().expiring();
     // As in Redis Cluster, a peer counts only the placed keys that it holds.
     for (const replication::keyspace_status& space : c.owner.peers().brief_status().keyspaces) {
         keys += space.objects - space.removed_objects;
@@ -181,7 +175,6 @@ std::string describe_server(const call& c, const replication::node_status& statu
 std::string describe_memory_use(const call& c, const replication::memory_status& node) {
     const std::size_t used = c.owner.peers().used_memory();
     const resident_memory resident = measure_resident();
-    const raft_keyspace* const consensus = c.owner.peers().consensus_keys();
     const client_buffers* const clients = c.owner.buffers();
     std::string text = line("used_memory", used) + line("used_memory_rss", resident.all) +
                        line("used_memory_dataset", node.objects_used);
@@ -191,7 +184,6 @@ std::string describe_memory_use(const call& c, const replication::memory_status&
         counted += bytes;
     };
     add("mem_keys", node.objects_used);
-    add("mem_consensus_keys", consensus != nullptr ? consensus->memory_bytes() : 0);
     add("mem_batch_logs", node.batches.used + node.auxiliary.shard_logs);
     add("mem_unsent_changes", node.auxiliary.unsent);
     add("mem_transfers", node.auxiliary.transfers);

@@ -1,7 +1,5 @@
 #include <peer/commands/string_commands.hpp>
 
-#include <peer/commands/decimal.hpp>
-
 #include <algorithm>
 #include <bit>
 #include <cstring>
@@ -14,14 +12,11 @@ namespace {
 /// The string of the key `c[1]`; empty if the key does not exist.
 class key_text {
 public:
-    template <class Call>
-    explicit key_text(const Call& c) {
-        if (const auto* const found = c.find(c[1], redis_value::type::string)) {
+    explicit key_text(const call& c) {
+        if (const redis_value* const found = c.find(c[1], redis_value::type::string)) {
             text_ = found->string().text(room_);
-            if constexpr (Call::is_ordinary) {
-                if (const crdt::shared_bytes* const large = found->string().shared()) {
-                    held_ = *large;
-                }
+            if (const crdt::shared_bytes* const large = found->string().shared()) {
+                held_ = *large;
             }
         }
     }
@@ -76,8 +71,7 @@ struct string_range {
 }
 
 /// `unit` is the number of bits for which a position stands.
-template <class Call>
-steps reply_bit_count(Call c, std::int64_t first, std::int64_t last, std::size_t unit) {
+steps reply_bit_count(call c, std::int64_t first, std::int64_t last, std::size_t unit) {
     constexpr std::size_t bits_a_step = 8 * crdt::large_value_bytes;
     const key_text text(c);
     const auto permit = c.permit_to_pause();
@@ -90,8 +84,7 @@ steps reply_bit_count(Call c, std::int64_t first, std::int64_t last, std::size_t
     c.reply.integer(c.found + count_bits(text.view(), next, range.end * unit));
 }
 
-template <class Call>
-steps reply_range(Call c, std::int64_t first, std::int64_t last) {
+steps reply_range(call c, std::int64_t first, std::int64_t last) {
     const key_text text(c);
     const string_range range = clamp_range(first, last, text.view().size());
     const std::string_view part = text.view().substr(range.begin, range.end - range.begin);
@@ -111,29 +104,9 @@ steps reply_range(Call c, std::int64_t first, std::int64_t last) {
     c.reply.bulk(copy.finish());
 }
 
-[[nodiscard]] decimal decimal_argument(std::string_view text,
-                                       const char* error = "ERR value is not a valid float") {
-    std::optional<decimal> parsed = decimal::parse(text);
-    if (!parsed) {
-        refuse(error);
-    }
-    return std::move(*parsed);
-}
-
-/// Returns the text with which it has replied.
-[[nodiscard]] std::string reply_decimal(const raft_call& c, const decimal& sum) {
-    if (!sum.is_finite()) {
-        refuse("ERR increment would produce NaN or Infinity");
-    }
-    std::string text = sum.to_string();
-    c.reply.bulk(text);
-    return text;
-}
-
 } // namespace
 
-template <class Call>
-void run_bitcount(Call& c) {
+void run_bitcount(call& c) {
     if (c.count() > 5) {
         refuse_syntax();
     }
@@ -146,8 +119,7 @@ void run_bitcount(Call& c) {
     c.begin(reply_bit_count(c, first, last, counts_bytes ? 8 : 1));
 }
 
-template <class Call>
-void run_getbit(Call& c) {
+void run_getbit(call& c) {
     const auto position = static_cast<std::size_t>(parse_integer(c[2]).value_or(-1));
     if (position > std::numeric_limits<std::uint32_t>::max()) {
         refuse("ERR bit offset is not an integer or out of range");
@@ -156,54 +128,8 @@ void run_getbit(Call& c) {
     c.reply.integer(position / 8 < text.view().size() ? bit_at(text.view(), position) : 0);
 }
 
-template <class Call>
-void run_getrange(Call& c) {
+void run_getrange(call& c) {
     c.begin(reply_range(c, integer_argument(c[2]), integer_argument(c[3])));
-}
-
-template void run_bitcount(call&);
-template void run_bitcount(raft_call&);
-template void run_getbit(call&);
-template void run_getbit(raft_call&);
-template void run_getrange(call&);
-template void run_getrange(raft_call&);
-
-void run_hincrbyfloat(raft_call& c) {
-    const decimal amount = decimal_argument(c[3]);
-    if (!amount.is_finite()) {
-        refuse("ERR value is NaN or Infinity");
-    }
-    const raft_value* const found = c.find(c[1], redis_value::type::hash);
-    const raft_scalar field = found != nullptr ? found->field(c[2]) : raft_scalar();
-    const decimal before =
-        field.exists() ? decimal_argument(*field.written, "ERR hash value is not a float") : decimal();
-    c.set_field(c[2], reply_decimal(c, before + amount));
-}
-
-void run_incrbyfloat(raft_call& c) {
-    const raft_value* const found = c.find(c[1], redis_value::type::string);
-    const decimal before = found != nullptr ? decimal_argument(*found->string().written) : decimal();
-    c.rewrite(c[1], reply_decimal(c, before + decimal_argument(c[2])));
-}
-
-void run_setrange(raft_call& c) {
-    const std::int64_t offset = integer_argument(c[2]);
-    if (offset < 0) {
-        refuse("ERR offset is out of range");
-    }
-    const std::size_t before = key_text(c).view().size();
-    const std::size_t after =
-        c[3].empty() ? before : std::max(before, static_cast<std::size_t>(offset) + c[3].size());
-    if (after > before) {
-        check_raft_string_size(after);
-        c.reserve_copy(after - before);
-    }
-    if (!c[3].empty()) {
-        auto& text = std::get<std::string>(c.keys().change(c[1]));
-        text.resize(after);
-        c[3].copy(text.data() + offset, c[3].size());
-    }
-    c.reply.integer(static_cast<std::int64_t>(after));
 }
 
 } // namespace resp

@@ -1,21 +1,13 @@
-// The commands on parts of strings and on decimal numbers. The templates are defined for `call` and `raft_call`.
+// The commands on parts of strings.
 #pragma once
 
-#include <peer/commands/raft_call.hpp>
+#include <peer/commands/command.hpp>
 
 namespace resp {
 
-template <class Call>
-void run_bitcount(Call& c);
-template <class Call>
-void run_getbit(Call& c);
+void run_bitcount(call& c);
+void run_getbit(call& c);
 /// Also runs SUBSTR.
-template <class Call>
-void run_getrange(Call& c);
-
-// These rewrite a whole value. On an ordinary key, they would discard the concurrent changes of other peers.
-void run_hincrbyfloat(raft_call& c);
-void run_incrbyfloat(raft_call& c);
-void run_setrange(raft_call& c);
+void run_getrange(call& c);
 
 } // namespace resp

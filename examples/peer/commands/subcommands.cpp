@@ -27,7 +27,7 @@ constexpr auto subcommands = std::to_array<subcommand>({
 
 } // namespace
 
-std::string_view check_subcommand(const basic_call& c) {
+std::string_view check_subcommand(const call& c) {
     std::string parent = lower_case(c[0]);
     const auto found = std::ranges::find_if(subcommands, [&](const subcommand& each) {
         const std::size_t bar = each.name.find('|');

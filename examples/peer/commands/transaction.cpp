@@ -31,13 +31,6 @@ void transaction::add(std::span<const std::string_view> request) {
     counts_.push_back(static_cast<std::uint32_t>(request.size()));
 }
 
-bool transaction::join_placed(std::string_view key) {
-    if (keys_ == key_kind::none) {
-        placed_key_ = key;
-    }
-    return join(key_kind::placed) && hash_tag(key) == hash_tag(placed_key_);
-}
-
 namespace {
 
 /// A block of this size is sent at once, since several of them could add up to more than an atomic batch holds.
@@ -58,7 +51,6 @@ void run_discard(call& c) {
         refuse("ERR DISCARD without MULTI");
     }
     c.client.block = nullptr;
-    c.client.watched.clear();
     c.reply.ok();
 }
 
@@ -67,16 +59,6 @@ void run_exec(call& c) {
     if (block == nullptr) {
         refuse("ERR EXEC without MULTI");
     }
-    const bool has_watched = !c.client.watched.empty();
-    const bool is_consensus =
-        block->keys() == key_kind::consensus || (has_watched && block->keys() == key_kind::none);
-    const bool is_placed = block->keys() == key_kind::placed && !has_watched;
-    if ((is_consensus || is_placed) && !block->has_failed() && !block->is_too_large()) {
-        c.client.raft_block = std::move(block);
-        c.then.what = is_placed ? outcome::kind::place : outcome::kind::agree;
-        return;
-    }
-    c.client.watched.clear();
     if (block->has_failed()) {
         refuse("EXECABORT Transaction discarded because of previous errors.");
     }
@@ -85,16 +67,17 @@ void run_exec(call& c) {
             "EXECABORT Transaction discarded because it is larger than {} bytes (--multi-bytes-max)",
             c.owner.options().multi_bytes_max));
     }
-    if (has_watched) {
-        refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "
-               "are consensus keys");
-    }
-    if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
-        refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
-    }
     std::uint64_t bytes = 0;
     block->for_each([&](std::span<const std::string_view> request) {
-        bytes += c.owner.estimate_delta(*find_command(request[0]), request);
+        const command& what = *find_command(request[0]);
+        if (c.owner.is_loading() && !what.has(command_flag::loading)) {
+            refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
+        }
+        if (what.uses_all_keys()) {
+            // The first consensus key may have arrived since the request was queued.
+            expect_only_ordinary_keys(c.owner, what, request);
+        }
+        bytes += c.owner.estimate_delta(what, request);
     });
     c.owner.expect_writable_size(bytes, "EXECABORT");
     c.reply.array(block->size());
@@ -106,19 +89,6 @@ void run_exec(call& c) {
     if (block->held_bytes() >= large_block_bytes) {
         static_cast<void>(c.owner.peers().mark());
     }
-}
-
-void run_watch(call& c) {
-    if (c.client.block != nullptr) {
-        refuse("ERR WATCH inside MULTI is not allowed");
-    }
-    refuse("ERR WATCH is supported only for consensus keys (any peer can write ordinary keys, so "
-           "EXEC cannot tell whether those keys have changed): see --consensus-prefix");
-}
-
-void run_unwatch(call& c) {
-    c.client.watched.clear();
-    c.reply.ok();
 }
 
 } // namespace resp

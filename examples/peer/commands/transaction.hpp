@@ -16,14 +16,6 @@
 
 namespace resp {
 
-enum class key_kind : std::uint8_t {
-    none,      ///< a command such as PING, which is allowed in any block
-    ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
-    consensus, ///< a command on consensus keys, or PHOENIX.RAFT REVISION
-    placed,    ///< a command on placed keys that have the same hash tag
-    both,      ///< a command such as SCAN, or a DEL of a mixed list
-};
-
 class transaction {
 public:
     static constexpr std::size_t default_bytes_max = 16UL * 1024 * 1024;
@@ -32,28 +24,6 @@ public:
 
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
-
-    /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
-    /// kinds of keys.
-    [[nodiscard]] bool join(key_kind added) noexcept {
-        if (added == key_kind::both) {
-            is_spanning_ = true;
-            added = key_kind::ordinary;
-        }
-        keys_ = keys_ == key_kind::none ? added : keys_;
-        return added == key_kind::none || added == keys_;
-    }
-
-    /// Like join(), for a request that uses this placed key. Also returns false if the hash tags differ.
-    [[nodiscard]] bool join_placed(std::string_view key);
-
-    /// The first placed key of the block.
-    [[nodiscard]] const std::string& placed_key() const noexcept { return placed_key_; }
-
-    [[nodiscard]] key_kind keys() const noexcept { return keys_; }
-
-    /// True if a block on ordinary keys has a command such as DBSIZE, which also covers the consensus keys.
-    [[nodiscard]] bool is_spanning() const noexcept { return is_spanning_ && !has_failed_; }
 
     /// Called when a request of the block was refused. EXEC then refuses the whole block.
     void fail() noexcept { has_failed_ = true; }
@@ -89,12 +59,9 @@ private:
     std::vector<std::uint32_t> sizes_;
     /// Number of arguments of each request.
     std::vector<std::uint32_t> counts_;
-    std::string placed_key_;
     std::size_t bytes_ = 0;
     std::size_t bytes_max_;
     bool has_failed_ = false;
-    bool is_spanning_ = false;
-    key_kind keys_ = key_kind::none;
 };
 
 } // namespace resp

@@ -170,13 +170,13 @@ void add_placement_flags(CLI::App& app, peer_options& made) {
         "Keys that begin with this text are stored on only some peers, unless they are consensus keys; may "
         "be "
         "repeated. An empty text stands for all keys. Give all peers the same list");
-    bind_number(app, "--placed-shards", made.placed.layout.shards,
+    bind_number(app, "--placed-shards", made.placed.shards,
                 "The number of shards for placed keys; about ten for each peer that the cluster will have",
                 whole_number{1, 4096})
         ->needs(prefix)
         ->capture_default_str();
-    bind_number(app, "--placed-factor", made.placed.layout.factor,
-                "The number of peers that store each placed key", whole_number{1, 64})
+    bind_number(app, "--placed-factor", made.placed.factor, "The number of peers that store each placed key",
+                whole_number{1, 64})
         ->needs(prefix)
         ->capture_default_str();
     app.add_flag(

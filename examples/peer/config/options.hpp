@@ -9,6 +9,7 @@
 #include <phoenix/replication/options.hpp>
 
 #include <peer/config/control_group.hpp>
+#include <peer/keyspace/placed_settings.hpp>
 #include <peer/server/client_ports.hpp>
 #include <peer/server/server.hpp>
 

@@ -8,11 +8,12 @@
 #include <phoenix/replication/rpc.hpp>
 
 #include <peer/commands/executor.hpp>
-#include <peer/keyspace/raft_keyspace.hpp>
 
 #include <cstddef>
 
 namespace resp {
+
+namespace raft = phoenix::replication::raft;
 
 class raft_copies {
 public:

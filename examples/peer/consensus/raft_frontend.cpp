@@ -5,6 +5,7 @@
 #include <peer/backup/backup_command.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/member_commands.hpp>
+#include <peer/consensus/consensus_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
@@ -30,7 +31,7 @@ namespace {
 
 using named_number = std::pair<std::string_view, std::uint64_t>;
 
-[[nodiscard]] std::vector<named_number> numbers_of(const raft::group_status& now, const raft_keys& keys) {
+[[nodiscard]] std::vector<named_number> numbers_of(const raft::group_status& now, const raft::kv& keys) {
     const raft::group_counters& total = now.counters;
     return {
         {"node", now.self.node},
@@ -123,9 +124,11 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
     } else if (equals_nocase(wanted, "resolve") && has_argument) {
         co_await resolve(request[2], reply);
         co_return;
-    } else if (equals_nocase(wanted, "raise") && has_argument) {
-        co_await raise_revisions(request[2], reply);
+    } else if (equals_nocase(wanted, "revision") && has_argument) {
+        co_await reply_revision(request[2], reply);
         co_return;
+    } else if (equals_nocase(wanted, "raise") && has_argument) {
+        co_await raise_revisions(request[2]);
     } else {
         refuse("ERR expected PHOENIX.RAFT STATUS, BOOTSTRAP, ADD id [LEARNER] [PRIORITY n], REMOVE id, "
                "TRANSFER id, BARRIER, RECOVER, RAISE number, REVISION key or RESOLVE token");
@@ -160,22 +163,36 @@ net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) 
         std::from_chars(middle + 1, end, id.number) != std::from_chars_result{end, std::errc()}) {
         refuse("ERR expected a token from an UNKNOWN error, such as 12345-7, found " + std::string(token));
     }
-    const replication::result<raft::receipt> found = co_await group_.resolve(id);
-    reply_outcome(found, reply);
+    const replication::result<raft::kv::receipt> found = co_await keys_.resolve(id);
+    if (found.outcome != replication::outcome::rejected) {
+        check_consensus_write(found);
+    }
+    reply.integer(found ? 1 : 0);
 }
 
-net::task<> raft_frontend::raise_revisions(std::string_view floor, reply_writer& reply) {
-    // Revisions never fall, so a number near an overflow could not be taken back. JavaScript counts exactly up to
-    // 2^53, and half of that range stays free.
+net::task<> raft_frontend::reply_revision(std::string_view key, reply_writer& reply) {
+    if (!prefixes_.matches(key)) {
+        refuse(fmt::format("ERR expected a key that begins with one of {}, found {}", prefixes_.to_string(),
+                           key));
+    }
+    const replication::consistency_level level = replication::consistency_level::majority;
+    const std::optional<raft::kv::item> found = co_await read_consensus_key(keys_, key, level);
+    reply.array(2);
+    found ? reply.bulk(found->value) : reply.null();
+    reply.integer(found ? static_cast<std::int64_t>(found->revision.value) : 0);
+}
+
+net::task<> raft_frontend::raise_revisions(std::string_view floor) {
+    // Revisions never fall, so a number near an overflow could not be taken back. JavaScript counts exactly up to 2^53,
+    // and half of that range stays free.
     constexpr std::int64_t floor_max = std::int64_t{1} << 52;
     const std::int64_t number = parse_integer(floor).value_or(-1);
     if (number < 0 || number > floor_max) {
         refuse(fmt::format("ERR expected a fencing number from 0 to {}", floor_max));
     }
-    const std::vector<std::byte> entry =
-        raft_keys::raise_request(raft::log_index(static_cast<std::uint64_t>(number))).encode();
-    const replication::result<raft::receipt> found = co_await group_.propose(entry);
-    reply_outcome(found, reply);
+    const raft::log_index revision(static_cast<std::uint64_t>(number));
+    const replication::result<raft::kv::receipt> done = co_await keys_.raise_revisions(revision);
+    check_consensus_write(done);
 }
 
 void raft_frontend::reply_status(reply_writer& reply) const {
@@ -220,10 +237,13 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     reply.append(fields);
 }
 
-bool raft_frontend::is_in_group() const {
+bool raft_frontend::may_have_keys() const {
+    if (keys_.size() > 0 || group_.is_readable()) {
+        return keys_.size() > 0;
+    }
     const raft::group_status now = group_.status();
     if (!now.is_running) {
-        return group_.follows_members() || keys_.size() > 0;
+        return group_.follows_members();
     }
     // A copied directory has another member id, but the same keys.
     return std::ranges::any_of(now.members.all(),

@@ -27,7 +27,7 @@ bool key_prefixes::search(std::string_view key) const noexcept {
 }
 
 bool key_prefixes::may_match(std::string_view pattern) const noexcept {
-    const std::string_view literal = literal_prefix(pattern);
+    const std::string_view literal = pattern.substr(0, pattern.find_first_of("*?[\\"));
     return search(literal) || std::ranges::any_of(prefixes_, [literal](const std::string& each) {
                return each.starts_with(literal);
            });

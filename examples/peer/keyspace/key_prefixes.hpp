@@ -44,11 +44,6 @@ private:
     std::array<bool, 256> first_bytes_{};
 };
 
-/// Returns the characters of a glob pattern before the first special one.
-[[nodiscard]] inline std::string_view literal_prefix(std::string_view pattern) noexcept {
-    return pattern.substr(0, pattern.find_first_of("*?[\\"));
-}
-
 /// Returns a key in quotation marks, for messages. Bytes other than printable ASCII are escaped, as in redis-cli.
 [[nodiscard]] std::string quote_key(std::string_view key);
 

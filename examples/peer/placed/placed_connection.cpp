@@ -4,13 +4,11 @@
 #include <phoenix/net/when_all.hpp>
 
 #include <peer/commands/command.hpp>
-#include <peer/consensus/raft_connection.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <limits>
-#include <memory>
 #include <utility>
 
 namespace resp {
@@ -30,14 +28,6 @@ constexpr std::size_t owed_bytes_max = 256UL * 1024;
     }
     return what.has(command_flag::write) ? replication::operation_kind::shrink
                                          : replication::operation_kind::query;
-}
-
-[[nodiscard]] replication::operation_kind operation_kind_of(const raft_request& wanted) {
-    auto kind = replication::operation_kind::query;
-    for (const std::vector<std::string>& each : wanted.commands) {
-        kind = std::min(kind, operation_kind_of(*find_command(each.front())));
-    }
-    return kind;
 }
 
 [[nodiscard]] std::size_t size_of(placed_connection::arguments request) noexcept {
@@ -83,16 +73,10 @@ constexpr std::size_t owed_bytes_max = 256UL * 1024;
 void placed_connection::accept(arguments request, reply_writer& reply) {
     const command& what = *client_.last;
     ++requests_;
-    // Blocks need the preparations of gather().
-    if (client_.raft_block == nullptr && what.raft_handler != nullptr &&
-        try_here(shard_of(request[static_cast<std::size_t>(what.first_key)]), what, request, reply)) {
-        return;
-    }
-    const std::size_t begin = reply.size();
-    try {
-        gather(what, request, reply);
-    } catch (...) {
-        reply_failure(reply, begin, describe_error);
+    const std::uint32_t shard = space_.shard_of(request[static_cast<std::size_t>(what.first_key)]);
+    if (!try_here(shard, what, request, reply)) {
+        owed_bytes_ += size_of(request) + (owes_replies() ? deferred().size() : 0);
+        owed_.push_back({shard, &what, requests_, {request.begin(), request.end()}, reply.without_sharing()});
     }
 }
 
@@ -116,22 +100,6 @@ bool placed_connection::try_here(std::uint32_t shard, const command& what, argum
     return true;
 }
 
-void placed_connection::gather(const command& what, arguments request, const reply_writer& reply) {
-    raft_request wanted{client_.protocol};
-    std::uint32_t shard = 0;
-    if (const std::unique_ptr<transaction> block = std::move(client_.raft_block)) {
-        wanted.is_block = true;
-        block->for_each([&wanted](arguments each) { wanted.add(each); });
-        shard = shard_of(block->placed_key());
-        owed_bytes_ += block->held_bytes();
-    } else {
-        wanted.add(request);
-        shard = shard_of(request[static_cast<std::size_t>(what.first_key)]);
-    }
-    owed_bytes_ += size_of(request) + (owes_replies() ? deferred().size() : 0);
-    owed_.push_back({shard, &what, requests_, std::move(wanted), reply.without_sharing()});
-}
-
 bool placed_connection::can_overlap(arguments request) const {
     if (owed_.size() >= window_ ||
         owed_bytes_ + owed_.back().following.size() + size_of(request) >= owed_bytes_max) {
@@ -139,7 +107,7 @@ bool placed_connection::can_overlap(arguments request) const {
     }
     // The executor neither waits for such a command, nor looks at other keys.
     const command* const what = request.size() < 2 ? nullptr : find_command(request[0]);
-    return what != nullptr && what->raft_handler != nullptr && what->first_key == 1 && what->last_key == 1 &&
+    return what != nullptr && what->first_key == 1 && what->last_key == 1 &&
            run_.options().kind_of(request[1]) == key_kind::placed;
 }
 
@@ -182,13 +150,8 @@ net::task<> placed_connection::send_in_order(std::uint32_t shard) {
             break;
         }
         // The first request is always answered, but the replica may leave the others to the next round.
-        raft_request wanted = std::move(series.front()->wanted);
-        for (const owed_reply* const each : std::span(series).subspan(1)) {
-            wanted.commands.push_back(each->wanted.commands.front());
-        }
         try {
-            net::task<response> request = send(shard, std::move(wanted), series.back()->number);
-            response found = co_await std::move(request);
+            response found = co_await send(shard, series);
             distribute(std::move(found), series);
         } catch (...) {
             reply_writer failure;
@@ -210,16 +173,12 @@ bool placed_connection::is_holding_much() const noexcept {
 
 std::vector<placed_connection::owed_reply*> placed_connection::next_series(std::uint32_t shard) {
     // Commands of one kind share their fate: a full memory, for example, must not refuse a read.
-    const auto can_follow = [](const owed_reply& first, const owed_reply& next) {
-        return first.what->raft_handler != nullptr && next.what->raft_handler != nullptr &&
-               operation_kind_of(*first.what) == operation_kind_of(*next.what);
-    };
     std::vector<owed_reply*> series;
     for (owed_reply& each : owed_) {
         if (each.shard != shard || each.answer) {
             continue;
         }
-        if (!series.empty() && !can_follow(*series.front(), each)) {
+        if (!series.empty() && operation_kind_of(*series.front()->what) != operation_kind_of(*each.what)) {
             break;
         }
         series.push_back(&each);
@@ -272,35 +231,26 @@ void placed_connection::end_visits() {
 
 // --- Requests.
 
-net::task<placed_connection::shard_replies> placed_connection::run_all(shard_requests requests) {
-    ++requests_;
-    std::vector<net::task<response>> calls;
-    for (auto& each : requests) {
-        calls.push_back(send(each.first, std::move(each.second), requests_));
-    }
-    std::vector<response> answers = co_await net::when_all(std::move(calls));
-    shard_replies replies;
-    for (const auto& each : requests) {
-        std::string& answer = answers[replies.size()].bytes;
-        replies.emplace(each.first, std::move(answer));
-    }
-    co_return replies;
-}
-
-net::task<placed_connection::response> placed_connection::send(std::uint32_t shard, raft_request wanted,
-                                                               std::uint64_t number) {
+net::task<placed_connection::response> placed_connection::send(std::uint32_t shard,
+                                                               std::span<owed_reply* const> series) {
     end_visit(shard);
-    const replication::operation_kind kind = operation_kind_of(wanted);
+    placed_request wanted{client_.protocol};
+    for (const owed_reply* const each : series) {
+        wanted.commands.push_back(each->request);
+    }
+    const replication::operation_kind kind = operation_kind_of(*series.front()->what);
     const replication::request_options extras{.token = &seen_, .shard = shard};
     const std::uint64_t part = raw_.token_part(shard);
     net::task<replication::result<replication::operation_reply>> request =
         raw_.call_raw(keys_.operation(), kind, {}, wanted.encode(), replication::consistency_level::local,
                       placed_timeout, extras);
     wanted.commands.clear();
+    // The first request is never sent again, and may be large.
+    series.front()->request.clear();
     const replication::result<replication::operation_reply> done = co_await std::move(request);
     if (kind != replication::operation_kind::query && done.outcome != replication::outcome::rejected) {
         written_.set_part(part, seen_.part(part));
-        note_write(shard, number);
+        note_write(shard, series.back()->number);
     }
     const bool is_answered = done || done.outcome == replication::outcome::unconfirmed;
     if (const std::vector<std::byte>& answer = done.value.value; is_answered && !answer.empty()) {
@@ -314,49 +264,6 @@ net::task<placed_connection::response> placed_connection::send(std::uint32_t sha
     reply.error(is_answered ? "UNKNOWN the command may have been applied: a replica has sent an empty reply"
                             : describe_placed_failure(done));
     co_return response{reply.bytes()};
-}
-
-void placed_connection::check_read(const replication::result<>& status) {
-    if (has_missed_token(status)) {
-        seen_ = {};
-    }
-    if (!status) {
-        refuse(describe_placed_failure(status));
-    }
-}
-
-net::task<> placed_connection::catch_up(replication::shard_list shards) {
-    end_visits();
-    if (!space_.options().is_cache) {
-        const replication::result<replication::shard_list> heard = co_await space_.read_barrier(
-            shards, replication::consistency_level::majority, placed_timeout, &seen_);
-        check_read(heard);
-    }
-}
-
-net::task<> placed_connection::confirm() {
-    end_visits();
-    if (!space_.options().is_cache) {
-        const replication::shard_list all = shards_with({});
-        const replication::result<replication::shard_list> spread = co_await space_.write_barrier(
-            all, replication::consistency_level::majority, placed_timeout, &seen_);
-        if (!spread) {
-            refuse("UNKNOWN only some of the keys may have been changed: " + spread.reason);
-        }
-    }
-}
-
-net::task<replication::scan_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
-                                                          std::size_t limit) {
-    end_visits();
-    const replication::request_options extras{.token = &seen_};
-    const replication::consistency_level level = space_.options().is_cache
-                                                     ? replication::consistency_level::local
-                                                     : replication::consistency_level::majority;
-    replication::result<replication::scan_page> page =
-        co_await raw_.scan_raw(std::move(prefix), cursor, limit, level, placed_timeout, extras);
-    check_read(page);
-    co_return std::move(page.value);
 }
 
 net::task<bool> placed_connection::wait(std::size_t wanted, bool needs_disk, net::nanoseconds timeout,
@@ -406,7 +313,7 @@ net::task<> placed_connection::count_copies(std::uint32_t shard, replication::co
     token.set_part(raw_.token_part(shard), written_.part(raw_.token_part(shard)));
     const replication::request_options extras{.token = &token, .shard = shard};
     net::task<replication::result<replication::operation_reply>> request =
-        raw_.call_raw(keys_.operation(), replication::operation_kind::shrink, {}, raft_request().encode(),
+        raw_.call_raw(keys_.operation(), replication::operation_kind::shrink, {}, placed_request().encode(),
                       wanted, timeout, extras);
     const replication::result<replication::operation_reply> done = co_await std::move(request);
     copies = done.value.acknowledged.nodes.size();

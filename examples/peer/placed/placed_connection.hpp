@@ -1,4 +1,4 @@
-// The requests of one connection on placed keys.
+// The requests of one connection on placed keys. Each names one key.
 //
 // A replica answers a request without waiting for the other replicas. The connection's causal token lets it read its
 // own writes, whichever replica gets its next request.
@@ -13,6 +13,7 @@
 
 #include <peer/commands/executor.hpp>
 #include <peer/placed/placed_keys.hpp>
+#include <peer/placed/placed_request.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -29,9 +30,6 @@ namespace resp {
 class placed_connection {
 public:
     using arguments = std::span<const std::string_view>;
-    /// At most one request, or one encoded reply, for each shard.
-    using shard_requests = std::map<std::uint32_t, raft_request>;
-    using shard_replies = std::map<std::uint32_t, std::string>;
 
     /// All arguments must outlive this object.
     placed_connection(const placed_keys& keys, executor& run, client_state& client) noexcept
@@ -52,28 +50,6 @@ public:
     /// Writes the oldest reply that is owed, and those that were deferred behind it. Carries out the gathered requests
     /// if necessary. No request may be accepted from now until nothing is owed. If cancelled, it loses replies.
     [[nodiscard]] net::task<> reply_next(reply_writer& reply);
-
-    [[nodiscard]] std::uint32_t shards() const noexcept { return space_.options().shards; }
-
-    [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept { return space_.shard_of(key); }
-
-    /// Runs the requests concurrently. A request that fails gets an error as its reply.
-    [[nodiscard]] net::task<shard_replies> run_all(shard_requests requests);
-
-    [[nodiscard]] replication::shard_list shards_with(std::string_view prefix) const {
-        return space_.shards_with(prefix);
-    }
-
-    /// Makes the later requests of this connection see every write that a majority of these shards has confirmed.
-    /// Throws a command_error that names the shards without a majority. Does nothing for a cache.
-    [[nodiscard]] net::task<> catch_up(replication::shard_list shards);
-
-    /// Waits until a majority of each shard has all that this connection has seen. Otherwise like catch_up().
-    [[nodiscard]] net::task<> confirm();
-
-    /// See raw_keyspace::scan_raw(). Needs a majority of each shard, except for a cache. Throws command_error.
-    [[nodiscard]] net::task<replication::scan_page> list(std::string prefix, std::uint64_t cursor,
-                                                         std::size_t limit);
 
     [[nodiscard]] bool has_written() const noexcept { return !written_shards_.empty(); }
 
@@ -108,7 +84,7 @@ private:
         const command* what;
         /// The value of `requests_` for this request.
         std::uint64_t number;
-        raft_request wanted;
+        std::vector<std::string> request;
         reply_writer following;
         std::optional<std::string> answer = {};
     };
@@ -116,8 +92,6 @@ private:
     /// Runs a command on this peer's copy, and returns true; or does nothing.
     [[nodiscard]] bool try_here(std::uint32_t shard, const command& what, arguments request,
                                 reply_writer& reply);
-    /// Adds a request, or the client's block, to `owed_`. Throws command_error.
-    void gather(const command& what, arguments request, const reply_writer& reply);
     /// Carries out requests in `owed_` concurrently, but those of one shard in order. Answers at least the first.
     [[nodiscard]] net::task<> send_gathered();
     [[nodiscard]] net::task<> send_in_order(std::uint32_t shard);
@@ -131,10 +105,7 @@ private:
     void end_visit(std::uint32_t shard);
     void end_visits();
     void note_write(std::uint32_t shard, std::uint64_t request);
-    /// Throws command_error if a read of several shards has failed.
-    void check_read(const replication::result<>& status);
-    /// `number` is the value of `requests_` for the request.
-    [[nodiscard]] net::task<response> send(std::uint32_t shard, raft_request wanted, std::uint64_t number);
+    [[nodiscard]] net::task<response> send(std::uint32_t shard, std::span<owed_reply* const> series);
     /// Asks the replicas of a shard, and sets `copies` to the number of those that have this connection's writes.
     [[nodiscard]] net::task<> count_copies(std::uint32_t shard, replication::consistency_level wanted,
                                            net::nanoseconds timeout, std::size_t& copies);
@@ -156,7 +127,7 @@ private:
     std::size_t owed_bytes_ = 0;
     /// The number of replies that may be owed. It grows only while they are small, since all of them are held at once.
     std::size_t window_ = 4;
-    /// The number of calls of accept() and run_all(), and its value at the last write.
+    /// The number of calls of accept(), and its value at the last write.
     std::uint64_t requests_ = 0;
     std::uint64_t last_write_ = 0;
 };

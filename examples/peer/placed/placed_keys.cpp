@@ -3,6 +3,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/placed/placed_request.hpp>
 #include <peer/protocol/time_share.hpp>
 
 #include <fmt/format.h>
@@ -62,9 +63,11 @@ private:
 
 } // namespace
 
-placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout layout, bool is_cache)
-    : space_(node.open_keyspace(
-          {.name = "keys", .shards = layout.shards, .factor = layout.factor, .is_cache = is_cache})),
+placed_keys::placed_keys(net::loop& here, replication::node& node, const placed_settings& settings)
+    : space_(node.open_keyspace({.name = "keys",
+                                 .shards = settings.shards,
+                                 .factor = settings.factor,
+                                 .is_cache = settings.is_cache})),
       operation_(replication::unstable::raw(space_).define_raw(
           "resp.request", [this](const replication::operation_call& input) { return carry_out(input); })),
       awaits_disk_(replication::unstable::objects(node).types().at<redis_value>().kept() ==
@@ -78,28 +81,30 @@ keyspace& placed_keys::keys_of(replication::shard_companion& companion) {
 }
 
 replication::operation_effect placed_keys::carry_out(const replication::operation_call& input) const {
-    raft_request wanted = raft_request::decode(input.argument);
+    const placed_request wanted = placed_request::decode(input.argument);
     keyspace& keys = keys_of(*input.companion);
+    net::driver& clock = static_cast<shard_keys&>(*input.companion).owner().backend();
+    const net::monotonic_time ends = clock.now() + time_share::length;
     // The peer of the client accepts no larger result.
     reply_writer reply(wanted.protocol, keys.write_bytes_max());
     crdt::byte_writer out;
-    if (wanted.is_block || wanted.commands.size() < 2) {
-        run_->run_on_shard(keys, wanted, reply);
-        out.write_raw(std::as_bytes(std::span(reply.bytes())));
-    } else {
-        std::vector<std::vector<std::string>> series = std::exchange(wanted.commands, {});
-        net::driver& clock = static_cast<shard_keys&>(*input.companion).owner().backend();
-        const net::monotonic_time ends = clock.now() + time_share::length;
-        for (auto next = series.begin(); next != series.end() && out.size() < series_bytes_max; ++next) {
-            const command* const what = next->empty() ? nullptr : find_command(next->front());
-            wanted.commands.clear();
-            wanted.commands.push_back(std::move(*next));
-            reply.clear();
-            run_->run_on_shard(keys, wanted, reply);
+    for (const std::vector<std::string>& each : wanted.commands) {
+        const std::vector<std::string_view> request(each.begin(), each.end());
+        const command* const what = request.empty() ? nullptr : find_command(request[0]);
+        const bool is_valid = what != nullptr && what->first_key != 0 && what->accepts(request.size());
+        reply.clear();
+        if (is_valid) {
+            run_->run_on_shard(keys, *what, request, reply);
+        } else {
+            reply.error("ERR this request is not supported for placed keys");
+        }
+        if (wanted.commands.size() == 1) {
+            out.write_raw(std::as_bytes(std::span(reply.bytes())));
+        } else {
             out.write_string(reply.bytes());
-            if (what != nullptr && !what->is_quick() && clock.now() >= ends) {
-                break;
-            }
+        }
+        if (out.size() >= series_bytes_max || (is_valid && !what->is_quick() && clock.now() >= ends)) {
+            break;
         }
     }
     // A write without effect may rely on an earlier one that is not on disk yet.

@@ -23,7 +23,7 @@ namespace resp {
 class placed_keys {
 public:
     /// Opens the keyspace. This object must be alive while the node runs, and `here` must outlive the node.
-    placed_keys(net::loop& here, replication::node& node, placed_layout layout, bool is_cache);
+    placed_keys(net::loop& here, replication::node& node, const placed_settings& settings);
 
     placed_keys(const placed_keys&) = delete;
     placed_keys& operator=(const placed_keys&) = delete;
@@ -33,9 +33,9 @@ public:
 
     [[nodiscard]] replication::keyspace& space() const noexcept { return space_; }
 
-    /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
+    /// The id of the operation. Its argument is an encoded placed_request, and its result is the reply to the client.
     ///
-    /// Several commands without a block are a *series*. The replica runs one or more of the first, and returns their
+    /// Several commands are a *series*. The replica runs one or more of the first, and returns their
     /// replies as strings with lengths. The others are not run.
     [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
 

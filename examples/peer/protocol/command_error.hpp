@@ -28,6 +28,12 @@ public:
 /// Refuses a Redis option that this program does not support.
 [[noreturn]] void refuse_option(std::string_view option, std::string_view why);
 
+/// Returns the error for a request that was not applied, since too few peers answer. Redis Cluster uses the same code,
+/// so clients know that they should retry.
+[[nodiscard]] inline std::string cluster_down(const std::string& why) {
+    return "CLUSTERDOWN " + why;
+}
+
 /// Throws "ERR value is not an integer or out of range" if the text is not an integer.
 [[nodiscard]] std::int64_t integer_argument(std::string_view text);
 

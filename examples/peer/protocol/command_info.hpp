@@ -12,7 +12,6 @@
 namespace resp {
 
 struct call;
-class raft_call;
 
 /// Flags in the replies of COMMAND INFO.
 enum class command_flag : std::uint8_t {
@@ -56,8 +55,6 @@ struct command {
     /// For COMMAND DOCS.
     std::string_view group;
     std::string_view summary;
-    /// Null unless the command supports consensus keys, or may be in a MULTI block with them.
-    void (*raft_handler)(raft_call&) = nullptr;
 
     [[nodiscard]] bool has(command_flag flag) const noexcept {
         return (flags & static_cast<unsigned>(flag)) != 0;

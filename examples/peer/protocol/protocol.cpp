@@ -544,29 +544,4 @@ void reply_writer::clear() {
     }
 }
 
-std::string_view take_reply_line(std::string_view& replies) noexcept {
-    const std::string_view first = replies.substr(0, replies.find('\r'));
-    replies.remove_prefix(std::min(first.size() + 2, replies.size()));
-    return first;
-}
-
-std::string_view take_reply_value(std::string_view& replies) noexcept {
-    const std::string_view before = replies;
-    for (std::size_t missing = 1; missing > 0 && !replies.empty(); --missing) {
-        const char kind = replies.front();
-        replies.remove_prefix(1);
-        const std::int64_t number = parse_integer(take_reply_line(replies)).value_or(-1);
-        if (number < 0) {
-            continue;
-        }
-        const std::size_t size = std::min(static_cast<std::size_t>(number), replies.size());
-        if (kind == '$' || kind == '=') {
-            replies.remove_prefix(std::min(size + 2, replies.size()));
-        } else if (kind == '*' || kind == '~' || kind == '%') {
-            missing += kind == '%' ? 2 * size : size;
-        }
-    }
-    return before.substr(0, before.size() - replies.size());
-}
-
 } // namespace resp

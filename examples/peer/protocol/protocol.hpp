@@ -300,10 +300,4 @@ private:
     bool shares_ = false;
 };
 
-/// Removes the first line from encoded replies, and returns it.
-std::string_view take_reply_line(std::string_view& replies) noexcept;
-
-/// Removes the first value, including its elements, from encoded replies, and returns it.
-std::string_view take_reply_value(std::string_view& replies) noexcept;
-
 } // namespace resp

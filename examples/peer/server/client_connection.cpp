@@ -8,6 +8,7 @@
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/consensus/consensus_commands.hpp>
 #include <peer/protocol/scope_guard.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <peer/server/linger.hpp>
@@ -225,18 +226,6 @@ void client_connection::feed(std::span<const std::byte> data) {
         data = data.subspan(skipped);
     }
     requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
-    if (raft_ != nullptr) {
-        raft_->require_catch_up();
-    }
-}
-
-net::task<bool> client_connection::read_ahead() {
-    const auto data = co_await peer_.read_some();
-    if (!data.empty()) {
-        feed(data);
-        requests_.hold();
-    }
-    co_return !data.empty();
 }
 
 net::task<std::span<const std::byte>> client_connection::read_refused() {
@@ -264,16 +253,10 @@ net::task<bool> client_connection::execute() {
         if (state_.login.has_changed && !apply_login()) [[unlikely]] {
             co_return false;
         }
-        request_parser::outcome next = requests_.next();
-        if (owes_raft_replies() && !can_overlap(next)) [[unlikely]] {
-            const bool goes_on = co_await finish_proposals(next);
-            if (!goes_on) {
-                co_return false;
-            }
-        }
+        const request_parser::outcome next = requests_.next();
         if (owes_placed_replies() &&
             (next != request_parser::outcome::request || !placed_->can_overlap(requests_.arguments()))) {
-            const bool goes_on = co_await write_owed(*placed_);
+            const bool goes_on = co_await write_owed();
             if (!goes_on) {
                 co_return false;
             }
@@ -318,9 +301,6 @@ net::task<bool> client_connection::execute() {
         all_.run.prefetch(requests_.fresh());
         const std::size_t spent = state_.block == nullptr ? units : units_in_block(what, request);
         const outcome done = all_.run.execute(state_, what, request, next_reply());
-        if (raft_ != nullptr && done.what != outcome::kind::agree) {
-            raft_->require_catch_up();
-        }
         if (done.what == outcome::kind::place) {
             placed()->accept(request, next_reply());
         } else if (done.what != outcome::kind::done) {
@@ -377,8 +357,7 @@ net::task<bool> client_connection::answer(const outcome& asked) {
     }
     switch (asked.what) {
     case outcome::kind::agree:
-    case outcome::kind::span:
-        co_await agree(asked.what);
+        co_await agree();
         co_return true;
     case outcome::kind::visit: {
         const auto permit = co_await all_.visits.acquire();
@@ -505,13 +484,13 @@ std::size_t client_connection::bytes_to_copy() const {
         return 0;
     }
     const auto first = static_cast<std::size_t>(what->first_key);
-    const key_kind keys =
-        first != 0 && first < request.size() ? all_.run.options().kind_of(request[first]) : key_kind::none;
+    const bool has_key = first != 0 && first < request.size();
     // An ordinary value shares the buffer of its argument, unless it comes from a block. A request that travels is
     // built, encoded, decoded and stored. Others, such as PUBLISH, end in a reply and in a backlog.
-    const std::size_t copies = keys == key_kind::ordinary ? (block != nullptr ? 1 : 0)
-                               : keys == key_kind::none   ? 2
-                                                          : 4;
+    const std::size_t copies = !has_key                                                           ? 2
+                               : all_.run.options().kind_of(request[first]) != key_kind::ordinary ? 4
+                               : block != nullptr                                                 ? 1
+                                                                                                  : 0;
     return copies * all + (block != nullptr ? own : 0);
 }
 
@@ -546,40 +525,19 @@ placed_connection* client_connection::placed() {
     return placed_.get();
 }
 
-net::task<> client_connection::agree(outcome::kind what) {
+net::task<> client_connection::agree() {
     if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no consensus keys");
-    } else if (what == outcome::kind::span) {
-        const call request{{requests_.arguments(), reply_}, all_.run, state_};
-        co_await watching_presence(all_.consensus->span(request, placed(), time_));
-    } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
+    } else if (state_.last->has(command_flag::admin)) {
         co_await watching_presence(all_.consensus->answer(requests_.arguments(), backup_, reply_));
     } else {
-        if (raft_ == nullptr) {
-            raft_ = all_.consensus->connect(all_.run, state_);
-        }
-        co_await watching_presence(raft_->execute(requests_.arguments(), next_reply(), &time_));
+        const call request{requests_.arguments(), reply_, all_.run, state_};
+        co_await watching_presence(answer_consensus(all_.consensus->keys(), request));
     }
 }
 
-net::task<bool> client_connection::finish_proposals(request_parser::outcome& next) {
-    // An incomplete request shows that the client has sent more than one read has returned.
-    bool may_read = true;
-    while (may_read && next == request_parser::outcome::more && requests_.held_bytes() > 0 &&
-           requests_.held_bytes() < long_request_bytes) {
-        const auto first = co_await net::when_any(read_ahead(), watching_presence(raft_->reply_next(reply_)));
-        may_read = first.index() == 0 && std::get<0>(first) && raft_->owes_replies();
-        next = requests_.next();
-    }
-    if (can_overlap(next)) {
-        co_return !state_.login.is_revoked;
-    }
-    co_return co_await write_owed(*raft_);
-}
-
-template <class Debtor>
-net::task<bool> client_connection::write_owed(Debtor& debtor) {
-    for (bool is_first = true; debtor.owes_replies(); is_first = false) {
+net::task<bool> client_connection::write_owed() {
+    for (bool is_first = true; placed_->owes_replies(); is_first = false) {
         if (reply_.size() >= (is_first ? 1 : std::min(flush_bytes, all_.options.backlog_bytes_max / 16))) {
             const bool has_room = co_await flush();
             if (!has_room) {
@@ -589,7 +547,7 @@ net::task<bool> client_connection::write_owed(Debtor& debtor) {
         if (is_ahead()) {
             co_await wait_for_reader();
         }
-        co_await watching_presence(debtor.reply_next(reply_));
+        co_await watching_presence(placed_->reply_next(reply_));
     }
     co_return !state_.login.is_revoked;
 }
@@ -606,10 +564,12 @@ net::task<> client_connection::answer_sync(node_id peer) {
 
 net::task<bool> client_connection::has_left() {
     while (requests_.held_bytes() < ahead_bytes_max) {
-        const bool has_read = co_await read_ahead();
-        if (!has_read) {
+        const auto data = co_await peer_.read_some();
+        if (data.empty()) {
             co_return true;
         }
+        feed(data);
+        requests_.hold();
     }
     co_return false;
 }

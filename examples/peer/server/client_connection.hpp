@@ -72,15 +72,11 @@ private:
     /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be
     /// closed.
     net::task<bool> answer(const outcome& asked);
-    /// Answers or proposes a request that needs the Raft group.
-    net::task<> agree(outcome::kind what);
+    /// Answers a request that needs the Raft group.
+    net::task<> agree();
 
     /// Returns null if there are no placed keys.
     [[nodiscard]] placed_connection* placed();
-
-    [[nodiscard]] bool owes_raft_replies() const noexcept {
-        return raft_ != nullptr && raft_->owes_replies();
-    }
 
     [[nodiscard]] bool owes_placed_replies() const noexcept {
         return placed_ != nullptr && placed_->owes_replies();
@@ -88,24 +84,13 @@ private:
 
     /// The writer for the reply to the current request.
     [[nodiscard]] reply_writer& next_reply() noexcept {
-        return owes_raft_replies() ? raft_->deferred() : owes_placed_replies() ? placed_->deferred() : reply_;
+        return owes_placed_replies() ? placed_->deferred() : reply_;
     }
 
-    [[nodiscard]] bool can_overlap(request_parser::outcome next) const {
-        return next == request_parser::outcome::request && raft_->can_overlap(requests_.arguments());
-    }
-
-    /// Writes all replies that wait for the Raft group, unless a request arrives first that can join their commit.
-    /// Updates `next`, the parser's last result. Returns false if the connection must be closed.
-    net::task<bool> finish_proposals(request_parser::outcome& next);
-    /// Writes all replies that a raft_connection or a placed_connection owes. Returns false if the connection must be
-    /// closed.
-    template <class Debtor>
-    net::task<bool> write_owed(Debtor& debtor);
+    /// Writes all replies that `placed_` owes. Returns false if the connection must be closed.
+    net::task<bool> write_owed();
     /// Passes input to the parser.
     void feed(std::span<const std::byte> data);
-    /// Reads once, and keeps a copy of the input. Returns false at its end.
-    net::task<bool> read_ahead();
     net::task<> answer_sync(node_id peer);
     /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
     net::task<bool> wait_for_copies(const outcome& asked);
@@ -184,8 +169,6 @@ private:
     client_state state_;
     request_parser requests_;
     reply_writer reply_;
-    /// Null until the client uses a consensus key.
-    std::unique_ptr<raft_connection> raft_;
     /// Null unless the client is fetching a backup.
     std::unique_ptr<staged_backup> backup_;
     /// Null until placed() is called.

@@ -180,7 +180,6 @@ BOOST_AUTO_TEST_CASE(wire_bad_proposal_ends_group) {
     std::vector<proposal> malformed{
         {1, chained_command_entry, shared_bytes::copy_of(operation{{7, 2}, 1, {}, 2}.encode())},
         {1, fence_entry, operation_with("x")},
-        {1, preamble_entry, {}},
         {1, command_entry, operation_with(std::string(command_bytes_max + 1, 'x'))},
         {1, state_report_entry, shared_bytes::copy_of(state_report{last, here.status(2).self, 7}.encode())},
         {1, state_report_entry,

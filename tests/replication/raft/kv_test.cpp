@@ -52,6 +52,58 @@ BOOST_FIXTURE_TEST_CASE(a_key_expires_unless_a_write_replaces_its_ttl, kv_lab) {
     BOOST_CHECK(get(2, "long"));
 }
 
+BOOST_FIXTURE_TEST_CASE(conditions_can_name_a_value_or_its_presence, kv_lab) {
+    const auto holds = [&](const kv::transaction& steps) {
+        const result<kv::receipt> done = await(2, map(2).commit(steps));
+        BOOST_TEST((done.is_ok() || (done.error == errc::conflict && done.value.key == "lock")));
+        return done.is_ok();
+    };
+    BOOST_TEST(!holds(kv::transaction().expect_present("lock").put("lock", "ann")));
+    BOOST_TEST(!holds(kv::transaction().expect_value("lock", "").put("lock", "ann")));
+    put("lock", "bob");
+    BOOST_TEST(!holds(kv::transaction().expect_value("lock", "ann").erase("lock")));
+    BOOST_TEST(holds(kv::transaction().expect_present("lock").put("lock", "ann")));
+    BOOST_TEST(holds(kv::transaction().expect_value("lock", "ann").erase("lock")));
+    BOOST_TEST(!get(3, "lock"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_ttl_can_be_read_and_set_without_the_value, kv_lab) {
+    put("lock", "ann", 2s);
+    world.run_for(500ms);
+    kv::transaction renewal;
+    renewal.get("lock").set_ttl("lock", 5s).set_ttl("missing", 5s);
+    const kv::time_to_live left = await(2, map(2).commit(renewal)).value_or_throw().items.at(0).ttl;
+    BOOST_TEST((left > 1400ms && left <= 1500ms));
+    BOOST_TEST(!get(3, "missing"));
+    world.run_for(3s);
+    BOOST_TEST(get(3, "lock").value().value == "ann");
+    BOOST_CHECK(await(2, map(2).commit(kv::transaction().set_ttl("lock", std::nullopt))));
+    world.run_for(3s);
+    BOOST_TEST(!get(3, "lock").value().ttl);
+    BOOST_CHECK(await(2, map(2).commit(kv::transaction().set_ttl("lock", 0s))));
+    BOOST_TEST(map(2).size() == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(an_addition_keeps_the_deadline_and_needs_an_integer, kv_lab) {
+    BOOST_TEST(await(2, map(2).add("new", -3)).value_or_throw().items.at(0).value == "-3");
+    put("hits", "40", 2s);
+    world.run_for(1500ms);
+    BOOST_TEST(await(3, map(3).add("hits", 2)).value_or_throw().items.at(0).value == "42");
+    world.run_for(600ms);
+    BOOST_TEST(!get(2, "hits"));
+    for (const char* const text : {"", "tea", "07", "1 ", "9223372036854775807"}) {
+        put("odd", text);
+        BOOST_TEST((await(2, map(2).add("odd", 1)).error == errc::conflict));
+        BOOST_TEST(get(3, "odd").value().value == text);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(revisions_can_be_raised_but_not_lowered, kv_lab) {
+    BOOST_CHECK(await(2, map(2).raise_revisions(log_index(1000))));
+    BOOST_CHECK(await(2, map(2).raise_revisions(log_index(5))));
+    BOOST_TEST(put("drink", "tea") > log_index(1000));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_prefix_is_listed_in_pages, kv_lab) {
     for (const char* const key : {"a", "b/3", "b/1", "b/2", "c"}) {
         put(key, "x");

@@ -36,8 +36,6 @@ struct numbered_load {
     net::nanoseconds pause = {};
     /// The timeout of every seventh command.
     net::nanoseconds timeout = default_timeout;
-    /// If true, two of three commands need a draft.
-    bool needs_drafts = false;
 };
 
 net::task<receipts> push_numbers(raft::group to, numbered_load load) {
@@ -45,8 +43,7 @@ net::task<receipts> push_numbers(raft::group to, numbered_load load) {
     receipts results;
     for (std::size_t number = 0; results.size() < load.count;) {
         if (number < load.count && commands.size() < load.in_flight) {
-            commands.push(bytes_of(load.prefix + std::to_string(number) +
-                                   std::string(load.needs_drafts ? number % 3 : 0, '@')),
+            commands.push(bytes_of(load.prefix + std::to_string(number)),
                           number % 7 == 0 ? load.timeout : default_timeout);
             ++number;
             if (load.pause > 0ns) {
@@ -78,15 +75,6 @@ void check_order(const texts& applied, const receipts& results, const std::strin
         BOOST_TEST_REQUIRE(
             (results[number].outcome == outcome::unknown || results[number].is_ok() == seen.contains(number)),
             prefix << number << " is " << to_string(results[number]));
-    }
-}
-
-/// Checks that each command that needs a draft was applied to the state for which the leader had prepared it.
-void check_positions(const texts& applied) {
-    for (std::size_t index = 0; index < applied.size(); ++index) {
-        const std::string& each = applied[index];
-        BOOST_TEST_REQUIRE((!mentions(each, "@") || each.ends_with('@' + std::to_string(index))),
-                           each << " is at " << index);
     }
 }
 
@@ -250,27 +238,6 @@ BOOST_AUTO_TEST_CASE(the_commands_of_a_pipeline_share_commits) {
     }) < 2 * one));
 }
 
-BOOST_AUTO_TEST_CASE(commands_that_need_a_draft_share_commits) {
-    service_lab here({.latency = 10ms});
-    here.write(2, "tea");
-    const net::nanoseconds one = here.time_of([&] { here.write(2, "tea"); });
-    BOOST_TEST((here.time_of([&] {
-        BOOST_TEST(
-            count_of(here.await(2, push_numbers(here.group(2), {.needs_drafts = true})), outcome::ok) == 100);
-    }) < 2 * one));
-    check_positions(here.state(2).all());
-    BOOST_TEST(std::ranges::count(here.state(2).all(), "preamble") == 33);
-}
-
-BOOST_AUTO_TEST_CASE(an_invalid_result_of_a_draft_never_enters_the_log) {
-    service_lab here;
-    here.state(1).invalid = "preamble";
-    here.write(2, "tea@@");
-    here.write(2, "milk@");
-    here.written.back() = "milk@1";
-    BOOST_TEST(here.has_converged());
-}
-
 BOOST_AUTO_TEST_CASE(a_pipeline_keeps_its_order_while_the_leader_changes) {
     for (const node_id proposer : {1, 2, 3}) {
         service_lab here({.latency = 2ms});
@@ -333,8 +300,7 @@ BOOST_AUTO_TEST_CASE(pipelines_keep_their_order_under_random_faults_and_overload
         const std::array<std::string, 2> prefixes{"a", "b"};
         for (const node_id id : {1, 2}) {
             slow_down(here, id, 1ms * (random() % 5));
-            const numbered_load load{prefixes[id - 1],       300,          5 + random() % 60, 2ms,
-                                     1ms * (random() % 200), seed % 2 == 0};
+            const numbered_load load{prefixes[id - 1], 300, 5 + random() % 60, 2ms, 1ms * (random() % 200)};
             here.spawn(here[id], push_numbers(here.group(id), load), &results[id - 1]);
         }
         for (int round = 0; round < 10; ++round) {
@@ -360,7 +326,6 @@ BOOST_AUTO_TEST_CASE(pipelines_keep_their_order_under_random_faults_and_overload
         here.write(1, "tea");
         here.written = here.state(1).all();
         BOOST_TEST(here.has_converged());
-        check_positions(here.written);
         for (const std::size_t index : {0, 1}) {
             check_order(here.written, *results[index], prefixes[index]);
             all.insert(all.end(), results[index]->begin(), results[index]->end());

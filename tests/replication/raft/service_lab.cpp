@@ -56,28 +56,6 @@ namespace {
     return made;
 }
 
-class position_draft final : public draft {
-public:
-    explicit position_draft(std::size_t size) noexcept : size_(size) {}
-
-    [[nodiscard]] std::vector<std::vector<std::byte>> prepare(const command& next) override {
-        const std::string text = text_in(next.data);
-        std::vector<std::vector<std::byte>> made;
-        if (text.ends_with("@@")) {
-            made.push_back(bytes_of("preamble"));
-            ++size_;
-        }
-        if (text.ends_with('@')) {
-            made.push_back(bytes_of(text + std::to_string(size_)));
-        }
-        ++size_;
-        return made;
-    }
-
-private:
-    std::size_t size_;
-};
-
 [[nodiscard]] net::task<> collect_changes(raft::watch changes, texts* seen) {
     try {
         for (;;) {
@@ -117,10 +95,6 @@ void text_list::validate(std::span<const std::byte> data) const {
     if (text_in(data) == invalid) {
         throw std::invalid_argument("expected a drink");
     }
-}
-
-std::unique_ptr<draft> text_list::begin_draft() const {
-    return std::make_unique<position_draft>(list.size());
 }
 
 void text_list::restore(crdt::byte_reader& in) {

@@ -40,18 +40,11 @@ using disk_image = std::map<std::string, std::vector<std::byte>>;
 [[nodiscard]] std::vector<std::byte> bytes_of(std::string_view text);
 
 /// Appends each command to a list, and returns the new length as text. The command "lease" also acquires a five-second
-/// lease on the key "lock". The command "poison" passes validate(), but makes apply() throw. If a command ends
-/// with "@", the leader appends its position in the list; with "@@", it also adds the command "preamble".
+/// lease on the key "lock". The command "poison" passes validate(), but makes apply() throw.
 class text_list final : public state_machine {
 public:
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
     void validate(std::span<const std::byte> data) const override;
-
-    [[nodiscard]] bool needs_draft(std::span<const std::byte> data) const noexcept override {
-        return !data.empty() && data.back() == std::byte{'@'};
-    }
-
-    [[nodiscard]] std::unique_ptr<draft> begin_draft() const override;
 
     void pass_time(std::chrono::microseconds now) override { leases.expire(now); }
 

@@ -178,9 +178,6 @@ std::optional<operation_effect> applied_state::execute(const entry& next) {
         }
         return std::nullopt;
     }
-    if (next.kind == preamble_entry) {
-        static_cast<void>(machine_.apply({index_, time_, next.data.bytes()}));
-    }
     const bool has_operation = is_command(next.kind) || next.kind == fence_entry;
     return has_operation ? apply(next, operation::decode(next.kind, next.data.bytes())) : std::nullopt;
 }
@@ -216,20 +213,6 @@ bool applied_state::session::can_follow(std::uint64_t predecessor) const noexcep
     // A fence for the predecessor is not enough, since the commands before that one could still be applied.
     const stored_result* const found = results.find(predecessor);
     return found != nullptr && found->index != log_index();
-}
-
-bool applied_state::will_execute(const operation& next, session_forecast& ahead) const {
-    const auto owner = sessions_.find(next.id.session);
-    if (owner == sessions_.end()) {
-        return false;
-    }
-    const session& in = owner->second;
-    ahead.settled_before = std::max({ahead.settled_before, in.settled_before, next.settled_before});
-    ahead.executed.erase(ahead.executed.begin(), ahead.executed.lower_bound(ahead.settled_before));
-    const bool can_follow = next.predecessor < ahead.settled_before || in.can_follow(next.predecessor) ||
-                            ahead.executed.contains(next.predecessor);
-    return can_follow && next.id.number >= ahead.settled_before &&
-           in.results.find(next.id.number) == nullptr && ahead.executed.insert(next.id.number).second;
 }
 
 std::optional<operation_effect> applied_state::apply(const entry& next, const operation& from) {

@@ -22,7 +22,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -44,10 +43,8 @@ inline constexpr entry_kind state_report_entry{22};
 inline constexpr entry_kind version_entry{23};
 /// A command that is applied only after its predecessor in a pipeline.
 inline constexpr entry_kind chained_command_entry{24};
-/// A command of the leader that belongs to no session (draft::prepare()).
-inline constexpr entry_kind preamble_entry{25};
 /// New kinds get the next number. A new kind is used only if all members support it.
-inline constexpr entry_kind entry_kind_max = preamble_entry;
+inline constexpr entry_kind entry_kind_max = chained_command_entry;
 
 [[nodiscard]] constexpr bool is_command(entry_kind kind) noexcept {
     return kind == command_entry || kind == chained_command_entry;
@@ -107,12 +104,6 @@ struct operation_effect {
 
 class applied_state {
 public:
-    /// The changes to a session by commands that may not be applied yet.
-    struct session_forecast {
-        std::uint64_t settled_before = 1;
-        std::set<std::uint64_t> executed;
-    };
-
     /// `machine` must outlive this object.
     explicit applied_state(state_machine& machine);
 
@@ -124,10 +115,6 @@ public:
     /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
     /// any exception, index() is unchanged, and the entry's operation has no result.
     std::optional<operation_effect> apply(log_index index, const entry& next);
-
-    /// Returns true if apply() will pass a command to the state machine, and adds the command to `ahead`. Precondition:
-    /// `ahead` covers the earlier commands of its session, and all other entries that affect sessions are applied.
-    [[nodiscard]] bool will_execute(const operation& next, session_forecast& ahead) const;
 
     /// Moves past an entry that cannot be applied.
     void skip(log_index index, const entry& next) noexcept {

@@ -41,9 +41,6 @@ std::optional<std::span<const std::byte>> check_layout(entry_kind kind, std::spa
         }
     } else if (kind == begin_session_entry || kind == end_session_entry) {
         expect_between("a session id with a size", sizeof(std::uint64_t), sizeof(std::uint64_t), data.size());
-    } else if (kind == preamble_entry) {
-        expect_between("a command with a size", 0, command_bytes_max, data.size());
-        return data;
     } else if (kind == time_entry || kind == save_entry) {
         expect_between("an entry with a size", 0, 0, data.size());
     } else if (kind == state_report_entry) {
@@ -79,9 +76,6 @@ void check_proposal(const proposal& offered, const member_id& from, log_index in
     check_layout(offered.kind, offered.data.bytes(), index);
     if (offered.kind == version_entry) {
         throw_error(errc::protocol_violation, "expected that only the leader raises the snapshot version");
-    }
-    if (offered.kind == preamble_entry) {
-        throw_error(errc::protocol_violation, "expected that only the leader proposes a preamble");
     }
     if (offered.kind == state_report_entry && state_report::decode(offered.data.bytes()).by != from) {
         throw_error(errc::protocol_violation,

@@ -169,7 +169,7 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
         send(answer);
         return false;
     };
-    if (group_.is_busy()) {
+    if (group_.is_overloaded()) {
         return refuse(refusal::too_much);
     }
     const std::string defect =

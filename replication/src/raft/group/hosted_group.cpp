@@ -26,9 +26,8 @@ using namespace std::chrono_literals;
 
 hosted_group::hosted_group(service_context& context, std::string name, state_machine& machine)
     : context_(context), options_(context.options.group), name_(std::move(name)),
-      id_(crdt::bytes_hash(name_)), state_(machine),
-      drafts_(context.loop, state_, apply_turn_max, options_.uncommitted_bytes_max),
-      proposals_(context.loop, options_, drafts_), reads_(context.loop.random(), options_) {}
+      id_(crdt::bytes_hash(name_)), state_(machine), proposals_(context.loop, options_),
+      reads_(context.loop.random(), options_) {}
 
 // --- Starting and stopping.
 
@@ -66,7 +65,6 @@ void hosted_group::start(group_host& host, saved_state before) {
 
 void hosted_group::stop(const std::string& why) {
     host_ = nullptr;
-    drafts_.clear();
     leaders_.publish({.term = leaders_.status().term});
     end_requests(why);
 }
@@ -115,14 +113,11 @@ void hosted_group::prepare_stop() {
 void hosted_group::step(const message& received) {
     const log_index committed = core_->log().committed();
     const auto* const request = std::get_if<append_request>(&received.body);
-    const auto* const offered = received.term == core_->vote().term && received.from != core_->self()
-                                    ? std::get_if<proposal>(&received.body)
-                                    : nullptr;
     if (request != nullptr && !request->is_last && pauses_appends()) [[unlikely]] {
         // The request counts only as a heartbeat. The leader later repeats the entries, as if they had been lost.
         core_->step(context_.loop.now(),
                     {received.from, received.to, received.term, request->bare_heartbeat()});
-    } else if (offered == nullptr || !drafts_.hold(*core_, received.from, *offered)) {
+    } else {
         core_->step(context_.loop.now(), received);
     }
     if (core_->log().members().has(received.from)) {
@@ -230,9 +225,6 @@ output& hosted_group::tick() {
         proposals_.submit(*core_);
         reads_.submit(now, *core_);
     }
-    if (!is_restoring_ && failure_.empty()) {
-        drafts_.release(*core_);
-    }
     if (now >= time_due()) {
         core_->propose(now, {0, time_entry, {}});
         time_allowed_ = net::later(now, 10ms);
@@ -312,8 +304,7 @@ net::monotonic_time hosted_group::next_tick() const {
     const entry_log& log = core_->log();
     const bool has_committed_entries = log.applied() < std::min(log.committed(), log.durable());
     const bool can_apply = !is_restoring_ && failure_.empty();
-    if (has_committed_entries ||
-        (can_apply && (state_.index() < log.applied() || drafts_.is_ready(*core_)))) {
+    if (has_committed_entries || (can_apply && state_.index() < log.applied())) {
         return now;
     }
     const net::monotonic_time next = std::min(core_->next_tick(), time_due());

@@ -13,7 +13,6 @@
 
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/applied_state.hpp"
-#include "raft/group/draft_queue.hpp"
 #include "raft/group/group_history.hpp"
 #include "raft/group/group_observer.hpp"
 #include "raft/group/leader_feed.hpp"
@@ -254,9 +253,6 @@ public:
     /// True if this member's backlog exceeds service_options::apply_backlog_max.
     [[nodiscard]] bool is_overloaded() const noexcept;
 
-    /// True if this leader must refuse the commands of other members for now.
-    [[nodiscard]] bool is_busy() const noexcept { return is_overloaded() || drafts_.is_full(); }
-
     /// See group::catch_up().
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
@@ -374,7 +370,6 @@ private:
     /// An earlier process has already written log messages for the events up to this entry.
     log_index logged_until_;
 
-    draft_queue drafts_;
     proposal_queue proposals_;
     /// True from when apply_for_callers() ends operations until one of their callers continues.
     bool has_woken_callers_ = false;

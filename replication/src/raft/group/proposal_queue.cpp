@@ -7,8 +7,8 @@
 
 namespace phoenix::replication::raft {
 
-proposal_queue::proposal_queue(net::loop& owner, const raft_options& options, draft_queue& drafts)
-    : loop_(owner), options_(options), drafts_(drafts), proposal_base_(owner.random() / 2) {
+proposal_queue::proposal_queue(net::loop& owner, const raft_options& options)
+    : loop_(owner), options_(options), proposal_base_(owner.random() / 2) {
     choose_session();
 }
 
@@ -135,11 +135,8 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     const entry_kind kind = predecessor != 0 ? chained_command_entry : which.kind;
     head_.clear();
     operation{which.id, settled, {}, predecessor, attempt_}.write_head(head_);
-    const proposal offered{proposal_base_ + which.id.number, kind,
-                           shared_bytes::copy_of(head_.bytes(), which.data)};
-    if (!drafts_.hold(to, to.self(), offered)) {
-        to.propose(now, offered);
-    }
+    to.propose(now,
+               {proposal_base_ + which.id.number, kind, shared_bytes::copy_of(head_.bytes(), which.data)});
     // A lost connection or a new leader triggers an immediate retry. The only other cause of a lost message is an
     // overloaded link, and early retries would add to its load. So the delay starts long, and doubles with each copy.
     const unsigned doublings = std::min(which.copies + 2, 8U);

@@ -11,7 +11,6 @@
 
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/applied_state.hpp"
-#include "raft/group/draft_queue.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -60,8 +59,8 @@ struct waiting_operation {
 
 class proposal_queue {
 public:
-    /// All arguments must outlive the queue.
-    proposal_queue(net::loop& owner, const raft_options& options, draft_queue& drafts);
+    /// Both arguments must outlive the queue.
+    proposal_queue(net::loop& owner, const raft_options& options);
 
     proposal_queue(const proposal_queue&) = delete;
     proposal_queue& operator=(const proposal_queue&) = delete;
@@ -131,7 +130,6 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
-    draft_queue& drafts_;
     /// The id of a proposal is this base plus the operation's number. The base is random, so that no proposal matches a
     /// late refusal that was meant for an earlier process of this member.
     const std::uint64_t proposal_base_;

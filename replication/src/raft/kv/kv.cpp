@@ -69,7 +69,7 @@ net::task<result<kv::lookup>> kv::get(std::string key, consistency_level wanted,
     return read_kv(group_, wanted, timeout, [machine = machine_, key = std::move(key)] {
         lookup made{std::nullopt, machine->revision().next()};
         if (const kv_machine::record* const found = machine->records().find(key)) {
-            made.found = item{key, found->value.text, found->revision};
+            made.found = machine->item_of(key, found);
         }
         return made;
     });
@@ -83,16 +83,30 @@ net::task<result<kv::page>> kv::list(std::string prefix, std::size_t limit, std:
         const auto& records = machine->records();
         for (auto at = records.lower_bound(first);
              at != records.end() && at->first.starts_with(prefix) && made.items.size() < limit; ++at) {
-            made.items.push_back({at->first, at->second.value.text, at->second.revision});
+            made.items.push_back(machine->item_of(at->first, &at->second));
         }
         return made;
     });
+}
+
+std::size_t kv::size() const noexcept {
+    return machine_->size();
 }
 
 // --- Writing.
 
 kv::transaction& kv::transaction::expect(std::string_view key, log_index revision) {
     kv_step{kv_action::expect, revision.value, key}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::expect_present(std::string_view key) {
+    kv_step{kv_action::expect_present, 0, key}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::expect_value(std::string_view key, std::string_view value) {
+    kv_step{kv_action::expect_value, 0, key, value}.write(steps_);
     return *this;
 }
 
@@ -117,6 +131,15 @@ kv::transaction& kv::transaction::put(std::string_view key, std::string_view val
 
 kv::transaction& kv::transaction::put(std::string_view key, std::string_view value, lease_id lease) {
     kv_step{kv_action::put_leased, static_cast<std::uint64_t>(lease), key, value}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::set_ttl(std::string_view key, time_to_live ttl) {
+    kv_step step = kv_step::putting(key, {}, ttl);
+    if (step.action == kv_action::put) {
+        step.action = kv_action::set_ttl;
+    }
+    step.write(steps_);
     return *this;
 }
 
@@ -153,6 +176,14 @@ net::task<result<kv::receipt>> kv::erase(std::string_view key, std::optional<log
     const kv_step erasure{kv_action::erase, 0, key};
     return expected ? write_kv(group_, {{kv_action::expect, expected->value, key}, erasure}, timeout)
                     : write_kv(group_, {erasure}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::add(std::string_view key, std::int64_t amount, net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::add, static_cast<std::uint64_t>(amount), key}}, timeout);
+}
+
+net::task<result<kv::receipt>> kv::raise_revisions(log_index floor, net::nanoseconds timeout) {
+    return write_kv(group_, {{kv_action::raise, floor.value}}, timeout);
 }
 
 net::task<result<kv::receipt>> kv::resolve(operation_id which, net::nanoseconds timeout) {

@@ -19,8 +19,11 @@ void decode_kv_reply(std::span<const std::byte> reply, result<kv::receipt>& made
     value.key = in.read_string();
     value.found = log_index(in.read_varint());
     while (in.remaining() > 0) {
-        value.items.push_back(
-            {std::string(in.read_string()), std::string(in.read_string()), log_index(in.read_varint())});
+        kv::item& added = value.items.emplace_back(kv::item{
+            std::string(in.read_string()), std::string(in.read_string()), log_index(in.read_varint())});
+        if (const std::uint64_t ttl = in.read_varint(); ttl != 0) {
+            added.ttl = std::chrono::milliseconds(ttl);
+        }
     }
     result<>& status = made;
     switch (kind) {
@@ -33,6 +36,16 @@ void decode_kv_reply(std::span<const std::byte> reply, result<kv::receipt>& made
         status =
             result<>::rejected(errc::conflict, fmt::format("expected revision {} of key \"{}\", found {}",
                                                            number, value.key, value.found.value));
+        break;
+    case kv_reply::verdict::other_value:
+        status = result<>::rejected(errc::conflict,
+                                    fmt::format("expected a value in key \"{}\", found {}", value.key,
+                                                value.found == kv::absent ? "none" : "another one"));
+        break;
+    case kv_reply::verdict::not_addable:
+        status = result<>::rejected(
+            errc::conflict,
+            fmt::format("expected an integer in key \"{}\", and a sum that fits into 64 bits", value.key));
         break;
     case kv_reply::verdict::lease_ended:
         status = result<>::rejected(errc::conflict, fmt::format("lease {} has ended", number));
@@ -90,7 +103,7 @@ void validate_kv_command(std::span<const std::byte> data) {
             continue;
         }
         if (!is_first || in.remaining() > 0) {
-            in.fail("no other step beside one that changes a lease or the revisions");
+            in.fail("no other step beside one that adds, or changes a lease or the revisions");
         }
         if (step.action <= kv_action::claim && step.number == 0) {
             in.fail("a lease of at least 1 ms");
@@ -112,6 +125,7 @@ std::vector<std::byte> kv_reply::encode(std::uint64_t offset) const {
         out.write_string(each.key);
         out.write_string(each.value);
         out.write_varint(each.revision.value);
+        out.write_varint(each.ttl ? static_cast<std::uint64_t>(each.ttl->count()) : 0);
     }
     return out.take();
 }

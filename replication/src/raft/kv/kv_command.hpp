@@ -16,17 +16,21 @@ namespace phoenix::replication::raft {
 
 /// The values are part of the log's format. Each comment names the meaning of kv_step::number.
 enum class kv_action : std::uint8_t {
-    expect,       ///< the revision of the key
+    expect, ///< the revision of the key
+    expect_present,
+    expect_value,
     expect_lease, ///< the lease
     get,
     put,        ///< the TTL in milliseconds; 0 for none
     put_leased, ///< the lease
+    set_ttl,    ///< as for `put`
     erase,
     // Each of the following steps is a whole command.
     grant,  ///< the length in milliseconds
     claim,  ///< like `grant`; the new lease also joins the queue for the lock `key`, with `value` as its text
     renew,  ///< the lease
     revoke, ///< the lease
+    add,    ///< the amount, in two's complement
     raise,  ///< a number that all later revisions exceed
 };
 
@@ -60,8 +64,10 @@ struct kv_reply {
     /// Each comment names the meaning of `number`.
     enum class verdict : std::uint8_t {
         done,
-        granted,     ///< the lease
-        conflict,    ///< the revision that was expected
+        granted,  ///< the lease
+        conflict, ///< the revision that was expected
+        other_value,
+        not_addable,
         lease_ended, ///< the lease
         too_large,   ///< the size of the items, up to the one that has exceeded the limit
     };

@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -13,7 +14,30 @@ namespace {
     return std::chrono::milliseconds(std::min<std::uint64_t>(milliseconds, log_deadline_max.count()));
 }
 
+/// Returns the deadline of a step whose number is a TTL.
+[[nodiscard]] log_deadline kv_deadline(const kv_step& step, const command& next) noexcept {
+    return step.number != 0 ? next.time + kv_duration(step.number) : log_deadline();
+}
+
+/// Accepts only what std::to_string() writes.
+[[nodiscard]] std::optional<std::int64_t> parse_kv_integer(std::string_view text) {
+    std::int64_t number = 0;
+    std::from_chars(text.data(), text.data() + text.size(), number);
+    return std::to_string(number) == text ? std::optional(number) : std::nullopt;
+}
+
 } // namespace
+
+kv::item kv_machine::item_of(std::string_view key, const record* stored) const {
+    if (stored == nullptr) {
+        return {std::string(key), {}, kv::absent};
+    }
+    kv::item made{std::string(key), stored->value.text, stored->revision};
+    if (stored->deadline) {
+        made.ttl = std::chrono::ceil<std::chrono::milliseconds>(*stored->deadline - time());
+    }
+    return made;
+}
 
 void kv_machine::validate(std::span<const std::byte> data) const {
     validate_kv_command(data);
@@ -51,6 +75,14 @@ void kv_machine::check(const kv_step& step, kv_reply& reply, std::size_t& read_b
             reply = {verdict::conflict, step.number, step.key, found, std::move(reply.items)};
         }
         break;
+    case kv_action::expect_present:
+    case kv_action::expect_value:
+        if (const kv_value* const found = find(step.key);
+            reply.kind == verdict::done &&
+            (found == nullptr || (step.action == kv_action::expect_value && found->text != step.value))) {
+            reply = {verdict::other_value, 0, step.key, revision(step.key), std::move(reply.items)};
+        }
+        break;
     case kv_action::expect_lease:
     case kv_action::put_leased:
     case kv_action::renew:
@@ -61,10 +93,7 @@ void kv_machine::check(const kv_step& step, kv_reply& reply, std::size_t& read_b
         break;
     case kv_action::get:
         if (reply.kind != verdict::too_large) {
-            const record* const found = records().find(step.key);
-            const kv::item& added = reply.items.emplace_back(
-                found != nullptr ? kv::item{std::string(step.key), found->value.text, found->revision}
-                                 : kv::item{std::string(step.key), {}, kv::absent});
+            const kv::item& added = reply.items.emplace_back(item_of(step.key, records().find(step.key)));
             // Every member stores the reply until the caller has it, also in its snapshots.
             read_bytes += added.key.size() + added.value.size();
             if (read_bytes > command_bytes_max) {
@@ -80,15 +109,24 @@ void kv_machine::check(const kv_step& step, kv_reply& reply, std::size_t& read_b
 void kv_machine::execute(const kv_step& step, const command& next, kv_reply& reply) {
     switch (step.action) {
     case kv_action::expect:
+    case kv_action::expect_present:
+    case kv_action::expect_value:
     case kv_action::expect_lease:
     case kv_action::get:
         break;
     case kv_action::put:
-        put(step.key, step.value, step.number != 0 ? next.time + kv_duration(step.number) : log_deadline(),
-            {});
+        put(step.key, step.value, kv_deadline(step, next), {});
         break;
     case kv_action::put_leased:
         put(step.key, step.value, std::nullopt, lease_id{step.number});
+        break;
+    case kv_action::set_ttl:
+        if (const kv_value* const found = find(step.key)) {
+            put(step.key, std::string(found->text), kv_deadline(step, next), {});
+        }
+        break;
+    case kv_action::add:
+        add(step, reply);
         break;
     case kv_action::erase:
         reply.found = remove(step.key, change_kind::removed);
@@ -135,6 +173,20 @@ void kv_machine::put(std::string_view key, std::string_view value, log_deadline 
     if (!queues_.empty()) {
         note_lock(key);
     }
+}
+
+void kv_machine::add(const kv_step& step, kv_reply& reply) {
+    const record missing{.value = {.text = "0"}};
+    const record* const found = records().find(step.key);
+    const record& before = found != nullptr ? *found : missing;
+    const std::optional<std::int64_t> number = parse_kv_integer(before.value.text);
+    std::int64_t sum = 0;
+    if (!number || __builtin_add_overflow(*number, static_cast<std::int64_t>(step.number), &sum)) {
+        reply = {kv_reply::verdict::not_addable, 0, step.key, before.revision};
+    } else {
+        put(step.key, std::to_string(sum), before.deadline, before.value.lease);
+    }
+    reply.items.push_back(item_of(step.key, records().find(step.key)));
 }
 
 log_index kv_machine::remove(std::string_view key, change_kind kind) {

@@ -60,6 +60,9 @@ public:
     /// The revision of the whole state, and of the changes of the entry that is being applied.
     [[nodiscard]] log_index revision() const noexcept { return revision_at(entry_index()); }
 
+    /// Returns a copy of a key. `stored` is its record, or null if it is missing.
+    [[nodiscard]] kv::item item_of(std::string_view key, const record* stored) const;
+
     /// Returns the fencing number of a lease that holds its lock, `kv::absent` while it waits for it, and nullopt if it
     /// has ended or has lost the key.
     [[nodiscard]] std::optional<log_index> fencing_number(lease_id claimant) const;
@@ -77,6 +80,7 @@ private:
     void check(const kv_step& step, kv_reply& reply, std::size_t& read_bytes) const;
     void execute(const kv_step& step, const command& next, kv_reply& reply);
     void put(std::string_view key, std::string_view value, log_deadline deadline, lease_id lease);
+    void add(const kv_step& step, kv_reply& reply);
     /// Returns the revision that the key had.
     log_index remove(std::string_view key, change_kind kind);
     void end_lease(lease_id lease, change_kind kind);

@@ -28,6 +28,8 @@
 #include <phoenix/replication/result.hpp>
 
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -43,14 +45,17 @@ class kv_machine;
 
 class kv {
 public:
+    /// Nullopt for a key that never expires. With zero or less, the key is deleted at once.
+    using time_to_live = std::optional<std::chrono::milliseconds>;
+
     struct item {
         std::string key;
         std::string value;
         log_index revision;
+        /// The remaining TTL, rounded up; nullopt for a key without one, or with a lease. It is exact in a receipt. In
+        /// a read, it dates from the group's last entry, and can be about a second too long.
+        time_to_live ttl = {};
     };
-
-    /// Nullopt for a key that never expires. With zero or less, the key is deleted at once.
-    using time_to_live = std::optional<std::chrono::milliseconds>;
 
     /// The revision of a key that does not exist.
     static constexpr log_index absent{};
@@ -86,6 +91,9 @@ public:
                                                consistency_level wanted = consistency_level::majority,
                                                net::nanoseconds timeout = default_timeout) const;
 
+    /// The number of keys that this node has at present, which may be stale or incomplete.
+    [[nodiscard]] std::size_t size() const noexcept;
+
     // --- Writing.
 
     class held_lock;
@@ -96,6 +104,10 @@ public:
     public:
         /// Requires that a key has this revision, which may be `absent`.
         transaction& expect(std::string_view key, log_index revision);
+        /// Requires that a key exists.
+        transaction& expect_present(std::string_view key);
+        /// Requires that a key exists, and has this value.
+        transaction& expect_value(std::string_view key, std::string_view value);
         /// Requires that a lease has not ended.
         transaction& expect(lease_id lease);
         /// Requires that a lock of this kv is still held.
@@ -108,6 +120,8 @@ public:
         transaction& put(std::string_view key, std::string_view value, time_to_live ttl = std::nullopt);
         /// Like the function above, for a key that ends with a lease. Implies expect(lease).
         transaction& put(std::string_view key, std::string_view value, lease_id lease);
+        /// Like put() with the value that the key has. Does nothing if the key is missing.
+        transaction& set_ttl(std::string_view key, time_to_live ttl);
         transaction& erase(std::string_view key);
 
     private:
@@ -154,6 +168,17 @@ public:
     [[nodiscard]] net::task<result<receipt>> erase(std::string_view key,
                                                    std::optional<log_index> expected = std::nullopt,
                                                    net::nanoseconds timeout = default_timeout);
+
+    /// Adds to the decimal integer in a key, and keeps its TTL or lease. A missing key counts as 0. receipt::items has
+    /// the key afterwards. Rejected with errc::conflict if the value is no integer, or if the sum exceeds 64 bits.
+    /// Unlike a loop of compare_and_set(), it cannot be starved by other writers.
+    [[nodiscard]] net::task<result<receipt>> add(std::string_view key, std::int64_t amount,
+                                                 net::nanoseconds timeout = default_timeout);
+
+    /// Makes all later revisions exceed `floor`, which is at most 2^62. Use it if fencing numbers are in use that the
+    /// group no longer knows, as after group::recover().
+    [[nodiscard]] net::task<result<receipt>> raise_revisions(log_index floor,
+                                                             net::nanoseconds timeout = default_timeout);
 
     /// Settles a write whose outcome is unknown, on any member. Returns the result that the write would have returned,
     /// or `rejected` with errc::interrupted if it was not applied. Fails like group::resolve().

@@ -42,18 +42,6 @@ namespace phoenix::replication::raft {
 
 // --- Streamed snapshots.
 
-/// A value that a snapshot_map writes in several parts. Copying it should take little time and memory.
-///
-/// - is_large() is true if more is left than take_front() would take.
-/// - take_front() removes and returns about `snapshot_part_bytes`. Equal values must give equal parts.
-/// - append() adds the next such part, or the rest that was left at the end.
-template <class Value>
-concept divisible = requires(Value& value, Value next) {
-    { std::as_const(value).is_large() } -> std::same_as<bool>;
-    { value.take_front() } -> std::same_as<Value>;
-    value.append(std::move(next));
-};
-
 /// An ordered map for large state machines. Commands can keep changing the map while a snapshot is written in parts.
 ///
 ///   snapshot_map<std::string, std::int64_t> stock_;
@@ -135,18 +123,12 @@ public:
     /// Returns a snapshot of the current contents. The map must outlive the result.
     [[nodiscard]] std::unique_ptr<snapshot_parts> stream_parts() { return std::make_unique<cursor>(*this); }
 
-    /// Adds the entries of the next part, and returns them, so that indexes can be rebuilt. Later parts may continue the
-    /// last of them, if it is `divisible`. Throws crdt::decode_error.
+    /// Adds the entries of the next part, and returns them, so that indexes can be rebuilt. Throws
+    /// crdt::decode_error.
     std::ranges::subrange<typename entries::const_iterator> restore_part(crdt::byte_reader& in) {
         const auto last_before = entries_.empty() ? end() : std::prev(end());
         while (in.remaining() > 0) {
             Key key = crdt::read_value<Key>(in);
-            if constexpr (divisible<Value>) {
-                if (!entries_.empty() && !(entries_.rbegin()->first < key)) {
-                    entries_.rbegin()->second.append(crdt::read_value<Value>(in));
-                    continue;
-                }
-            }
             entries_.emplace_hint(entries_.end(), std::move(key), crdt::read_value<Value>(in));
         }
         return {last_before == end() ? begin() : std::next(last_before), end()};
@@ -177,10 +159,7 @@ private:
         void write_next(crdt::byte_writer& out) override {
             const auto end = map_.entries_.end();
             auto present = passed_ ? map_.entries_.upper_bound(*passed_) : map_.entries_.begin();
-            if (rest_) {
-                return write_rest(out);
-            }
-            while (out.size() < snapshot_part_bytes && !rest_ && (present != end || !before_.empty())) {
+            while (out.size() < snapshot_part_bytes && (present != end || !before_.empty())) {
                 if (before_.empty() || (present != end && present->first < before_.begin()->first)) {
                     write(out, present->first, &present->second);
                     ++present;
@@ -197,32 +176,15 @@ private:
     private:
         void write(crdt::byte_writer& out, const Key& key, const Value* value) {
             passed_ = key;
-            if (value == nullptr) {
-                return;
-            }
-            if constexpr (divisible<Value>) {
-                if (value->is_large()) {
-                    rest_.emplace(*value);
-                    return write_rest(out);
-                }
-            }
-            crdt::write_value(out, key);
-            crdt::write_value(out, *value);
-        }
-
-        void write_rest([[maybe_unused]] crdt::byte_writer& out) {
-            if constexpr (divisible<Value>) {
-                crdt::write_value(out, *passed_);
-                crdt::write_value(out, rest_->is_large() ? rest_->take_front()
-                                                         : *std::exchange(rest_, std::nullopt));
+            if (value != nullptr) {
+                crdt::write_value(out, key);
+                crdt::write_value(out, *value);
             }
         }
 
         snapshot_map& map_;
         /// The last key that was written or skipped.
         std::optional<Key> passed_;
-        /// The unwritten part of that key's value.
-        std::optional<Value> rest_;
         /// The original values of the changed keys after `passed_`; nullopt for keys that did not exist.
         std::map<Key, std::optional<Value>> before_;
     };
@@ -386,24 +348,6 @@ public:
             return {crdt::read_value<Value>(in), log_index(in.read_varint()),
                     log_deadline(crdt::read_value<std::optional<std::int64_t>>(in))};
         }
-
-        [[nodiscard]] bool is_large() const
-            requires divisible<Value>
-        {
-            return value.is_large();
-        }
-
-        [[nodiscard]] record take_front()
-            requires divisible<Value>
-        {
-            return {value.take_front(), revision, deadline};
-        }
-
-        void append(record next)
-            requires divisible<Value>
-        {
-            value.append(std::move(next.value));
-        }
     };
 
     /// Returns null if the key is missing. Valid until the key is erased or the caller is suspended.
@@ -428,7 +372,6 @@ public:
     /// The argument of the last pass_time(): the group's time at the last entry that was applied.
     [[nodiscard]] std::chrono::microseconds time() const noexcept { return time_; }
 
-    /// A class whose commands carry another clock overrides this and next_deadline(), and calls them from apply().
     void pass_time(std::chrono::microseconds now) override {
         time_ = now;
         while (const std::optional<std::string> expired = deadlines_.pop(now)) {
@@ -496,7 +439,6 @@ protected:
             return false;
         }
         deadlines_.reschedule(key, found->deadline, std::nullopt);
-        on_erase(key);
         return records_.erase(key);
     }
 
@@ -504,10 +446,7 @@ private:
     /// Called at the deadline of a key. Must erase the key, or remove its deadline.
     virtual void expire(std::string_view key) { erase(key); }
 
-    /// Called before a key is erased or expires.
-    virtual void on_erase(std::string_view /*key*/) {}
-
-    /// Called for each key of a snapshot, so that indexes can be rebuilt. A `divisible` value may be incomplete.
+    /// Called for each key of a snapshot, so that indexes can be rebuilt.
     virtual void on_restored(const std::string& /*key*/, const Value& /*value*/) {}
 
     const std::string format_;

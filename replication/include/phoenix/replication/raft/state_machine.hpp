@@ -124,24 +124,6 @@ struct version_range {
     std::uint32_t latest = 1;
 };
 
-/// The leader's view of the state after all commands in its log, including those that are not applied yet. The state
-/// machine applies these commands while the draft exists, so a draft keeps its own copy of everything that it changes.
-class draft {
-public:
-    virtual ~draft() = default;
-
-    /// Runs a command on the draft, and need not be deterministic. Called for each command that apply() will get, with
-    /// the same time and in the same order. Returns the commands that replace it in the log; none to leave it as it is.
-    ///
-    /// Several commands take the indexes from `next.index` on. All but the last are a preamble, such as the parts of
-    /// a large command: their results are dropped, no watch returns them, and the leader may fail after any of them.
-    /// If this throws, or a command is invalid or too large, the draft ends and `next` enters the log as it is.
-    [[nodiscard]] virtual std::vector<std::vector<std::byte>> prepare(const command& next) = 0;
-
-    /// Returns false if the draft may differ from the state that apply() will produce. The draft then ends.
-    [[nodiscard]] virtual bool is_exact() const noexcept { return true; }
-};
-
 class state_machine {
 public:
     state_machine() = default;
@@ -183,16 +165,6 @@ public:
     [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
         return std::nullopt;
     }
-
-    // --- For commands that only the leader evaluates, such as scripts (docs/guides/raft.md).
-
-    /// Returns true if a valid command must pass through a draft before it enters the log.
-    [[nodiscard]] virtual bool needs_draft(std::span<const std::byte> /*data*/) const noexcept {
-        return false;
-    }
-
-    /// Returns a draft that equals the present state. It lives for about a second, and is not used after restore().
-    [[nodiscard]] virtual std::unique_ptr<draft> begin_draft() const;
 
     // --- For large states.
 
