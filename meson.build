@@ -1,4 +1,4 @@
-# Builds the same libraries and examples as CMakeLists.txt, and most of its tests, from the same sources.txt files.
+# Builds the same libraries, examples and tools as CMakeLists.txt, and most of its tests, from the same sources.txt files.
 project('phoenix', 'c', 'cpp',
   version: '1.0.0', license: 'Apache-2.0', meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'buildtype=debugoptimized', 'warning_level=2', 'default_library=static'])
@@ -74,7 +74,11 @@ endforeach
 if has_cli11
   meson.override_dependency('phoenix_sim_runner', phoenix_sim_runner_dep)
 endif
-foreach option, folder : {'examples': 'examples', 'tests': 'tests', 'benchmarks': 'tests/bench'}
+if get_option('examples') and not meson.is_subproject()
+  subdir('examples')
+  subdir('tools')
+endif
+foreach option, folder : {'tests': 'tests', 'benchmarks': 'tests/bench'}
   if get_option(option) and not meson.is_subproject()
     subdir(folder)
   endif

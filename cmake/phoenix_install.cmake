@@ -8,7 +8,7 @@ set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 get_property(libraries GLOBAL PROPERTY PHOENIX_LIBRARIES)
 set(programs "")
 if(PHOENIX_EXAMPLES)
-  set(programs example_phoenix_peer example_phoenix_bench example_phoenix_admin)
+  set(programs phoenix-peer phoenix-bench phoenix-admin)
 endif()
 # `cmake --install` does not build anything, and fails if a file is missing. So missing files are built first.
 add_custom_target(phoenix_installed DEPENDS ${libraries} ${programs})
@@ -35,7 +35,7 @@ endif()
 install(TARGETS phoenix_options ${libraries} EXPORT phoenix_targets)
 if(programs)
   install(TARGETS ${programs} COMPONENT programs)
-  install(FILES examples/peer/alerts.yml examples/peer/dashboard.json
+  install(FILES tools/deploy/alerts.yml tools/deploy/dashboard.json
     DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix" COMPONENT programs)
 endif()
 # A manual page is made from the program's --help, so the program must run on this machine.

@@ -1,8 +1,8 @@
 # Lets `cpack` make two Debian packages: phoenix-peer of the component `programs`, and libphoenix-dev of `development`.
 
 # These files name absolute paths, so only the package has them.
-install(FILES examples/deploy/phoenix-peer.service DESTINATION /lib/systemd/system COMPONENT programs EXCLUDE_FROM_ALL)
-install(FILES examples/deploy/peer.toml DESTINATION /etc/phoenix COMPONENT programs EXCLUDE_FROM_ALL)
+install(FILES tools/deploy/phoenix-peer.service DESTINATION /lib/systemd/system COMPONENT programs EXCLUDE_FROM_ALL)
+install(FILES tools/deploy/peer.toml DESTINATION /etc/phoenix COMPONENT programs EXCLUDE_FROM_ALL)
 
 set(CPACK_PACKAGE_CONTACT "The Phoenix maintainers <phoenix@example.org>" CACHE STRING "The maintainer of the Debian packages")
 
@@ -15,7 +15,7 @@ function(phoenix_install_debian_documents package component)
   install(CODE "execute_process(COMMAND gzip --best --no-name --keep --force \"${changelog}\" COMMAND_ERROR_IS_FATAL ANY)"
     COMPONENT ${component} EXCLUDE_FROM_ALL)
   install(FILES cmake/debian/copyright "${changelog}.gz" DESTINATION share/doc/${package} COMPONENT ${component} EXCLUDE_FROM_ALL)
-  # These libraries are compiled in, and their licences ask for a notice. examples/deploy/Dockerfile has the same list.
+  # These libraries are compiled in, and their licences ask for a notice. tools/deploy/Dockerfile has the same list.
   foreach(library IN ITEMS cli11 flatbuffers tomlplusplus xxhash)
     set(notice /usr/share/doc/lib${library}-dev/copyright)
     install(CODE "

@@ -19,8 +19,8 @@ from pathlib import Path
 from peers.processes import ROOT, Failed, build
 from peers.words import demonstrate
 
-# Build target, and path of the program in the folder of the examples.
-PROGRAMS = {"peers": ("example_phoenix_peer", "peer/phoenix-peer"), "net": ("example_echo-demo", "echo-demo")}
+# Build target, and path of the program in the build folder.
+PROGRAMS = {"peers": ("phoenix-peer", "tools/resp/phoenix-peer"), "net": ("example_echo-demo", "examples/echo-demo")}
 
 
 def arguments():
@@ -37,8 +37,8 @@ def main():
     target, name = PROGRAMS[given.what]
     program = given.program
     if program is None:
-        build(target, name, "demo")
-        program = ROOT / "build" / "demo" / "examples" / name
+        build(target, Path(name).name, "demo")
+        program = ROOT / "build" / "demo" / name
     if given.what == "net":
         return subprocess.run([program]).returncode
     demonstrate(program.resolve(), given.stay)

@@ -22,7 +22,7 @@ from peers.processes import ROOT, Failed, build
 
 FOLDER = ROOT / "build" / "matrix"
 RELEASE = ROOT / "build" / "release"
-PEER = "examples/peer/phoenix-peer"
+PEER = "tools/resp/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
 LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd rapidcheck"
 ARM_LIBRARIES = "libfmt-dev liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
@@ -85,7 +85,7 @@ class Job:
         self.run("configuring", "cmake", "-B", self.build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DPHOENIX_WERROR=ON",
                  f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}", "-DCMAKE_UNITY_BUILD=ON",
                  "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", *options)
-        self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "example_phoenix_peer", *scope.targets.split())
+        self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "phoenix-peer", *scope.targets.split())
         self.run("testing", "ctest", "--test-dir", self.build, "--parallel", self.jobs, "--output-on-failure",
                  "--no-tests=error", "--tests-regex", scope.tests)
 

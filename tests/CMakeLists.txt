@@ -54,8 +54,8 @@ if(PHOENIX_TESTS)
     endif()
     if(PHOENIX_EXAMPLES AND PHOENIX_SANITIZE MATCHES "address")
       get_property(programs DIRECTORY "${PROJECT_SOURCE_DIR}/examples" PROPERTY BUILDSYSTEM_TARGETS)
-      foreach(program IN ITEMS ${programs} example_peer example_resp_client example_bench example_phoenix_bench
-              example_phoenix_peer phoenix_sim phoenix_sim_runner)
+      foreach(program IN ITEMS ${programs} tool_resp tool_resp_client tool_bench phoenix-bench
+              phoenix-peer phoenix_sim phoenix_sim_runner)
         target_compile_options(${program} PRIVATE -O0)
       endforeach()
     endif()

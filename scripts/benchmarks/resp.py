@@ -34,8 +34,8 @@ PIPELINED = Scene(32, 640_000)
 RATE = "requests per second"
 CPU_TIME = "microseconds of both servers per request"
 SENT = "bytes sent to the second server per request"
-PEER = "../../examples/peer/phoenix-peer" # relative to the folder tests/bench of a build
-LOADER = "../../examples/tools/bench/phoenix-bench"
+PEER = "../../tools/resp/phoenix-peer" # relative to the folder tests/bench of a build
+LOADER = "../../tools/bench/phoenix-bench"
 
 CPUS = sorted(os.sched_getaffinity(0))
 SERVER_CPU, OTHER_CPU = CPUS[0], CPUS[-1]

@@ -27,6 +27,6 @@ phoenix_bench_program(phoenix_bench_embedded phoenix_bench_embedded.cpp phoenix:
 set_source_files_properties(phoenix_bench_embedded.cpp PROPERTIES COMPILE_OPTIONS $<$<BOOL:${PHOENIX_QUICK_PROGRAMS}>:-O2>)
 
 # `scripts/bench report` runs phoenix-peer and phoenix-bench.
-if(TARGET example_phoenix_peer)
-  add_dependencies(phoenix_benchmarks example_phoenix_peer example_phoenix_bench)
+if(TARGET phoenix-peer)
+  add_dependencies(phoenix_benchmarks phoenix-peer phoenix-bench)
 endif()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of the Kubernetes guide on a real node, with the image and the manifests of examples/deploy. Scales to
+"""Runs the commands of the Kubernetes guide on a real node, with the image and the manifests of tools/deploy. Scales to
 five pods and back, restarts them while one is down, replaces a volume during a DNS outage, and restores a backup. A client
 writes throughout, and no confirmed write may be lost. Too slow for CI. Needs root, cgroup v1, debootstrap and micromamba."""
 
@@ -22,7 +22,7 @@ from machine import Failed, Machine, expect_equal, make_root, run, within  # noq
 from peers.resp import Client, ReplyError  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
-DEPLOY = ROOT / "examples/deploy"
+DEPLOY = ROOT / "tools/deploy"
 CONDA_PACKAGES = ["kubernetes-server=1.34.3", "kubernetes-node=1.34.3", "kubernetes-client=1.34.3",
                   "etcd=3.4.16", "coredns=1.8.4"]
 CONDA_PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl",
@@ -44,7 +44,7 @@ mkdir context
 buildah build --pull-never --network host --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --build-context build=built \
     --file Dockerfile --tag peer context
 buildah push peer docker-archive:peer.tar:phoenix-peer:1.0"""
-BOOT = """install -D -m 644 -t examples/deploy kubernetes*.yaml
+BOOT = """install -D -m 644 -t tools/deploy kubernetes*.yaml
 install phoenix-admin /usr/local/bin
 exec ./kubernetes_node.sh"""
 ADMIN = "kubectl exec {pod} -- phoenix-admin {command} 127.0.0.1:6379 --password-file /etc/phoenix/password"
@@ -200,7 +200,7 @@ def scale_up(cluster, _):
 
 def apply_again(cluster, _):
     before = identities(cluster)
-    cluster.run("kubectl apply -f examples/deploy/kubernetes.yaml")
+    cluster.run("kubectl apply -f tools/deploy/kubernetes.yaml")
     cluster.until_healthy(5)
     expect_equal(identities(cluster), before, "applying the manifest again keeps all five pods")
 

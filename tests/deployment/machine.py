@@ -1,4 +1,4 @@
-"""A minimal Debian machine for the tests of the files in examples/deploy. Needs root and debootstrap.
+"""A minimal Debian machine for the tests of the files in tools/deploy. Needs root and debootstrap.
 
     make_root(root, "systemd")
     with Machine(root, "exec /lib/systemd/systemd", files=[package]) as machine:

@@ -6,8 +6,8 @@
 // trip, and the key count must be right. At exit, the target prints how often each command succeeded and failed.
 #include <phoenix/crdt/laws.hpp>
 
-#include <peer/commands/command.hpp>
-#include <peer/commands/executor.hpp>
+#include <resp/commands/command.hpp>
+#include <resp/commands/executor.hpp>
 
 #include <cstdint>
 #include <cstdio>

@@ -3,7 +3,7 @@
 // The first byte of an input selects the check. If the check needs two values, the second byte is the length of
 // the first value.
 #include "crdt_reader.hpp"
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <array>
 

@@ -74,7 +74,7 @@ def publish(peer, size, count):
 
 
 def check_manifest():
-    manifest = (ROOT / "examples/deploy/kubernetes.yaml").read_text()
+    manifest = (ROOT / "tools/deploy/kubernetes.yaml").read_text()
     flag, pod = (re.search(pattern, manifest) for pattern in (r"--memory-max=(\d+)MiB", r"limits: {memory: (\d+)Mi}"))
     expect(flag and pod and int(pod[1]) == 3 * int(flag[1]), "expected three times --memory-max for a pod")
 

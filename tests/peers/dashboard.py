@@ -13,7 +13,7 @@ from judge import expect, say
 from metrics import query, start_prometheus
 from peers.processes import ROOT, Cluster, within
 
-DASHBOARD = ROOT / "examples/peer/dashboard.json"
+DASHBOARD = ROOT / "tools/deploy/dashboard.json"
 VARIABLES = {"$__rate_interval": "10s", "$job": "phoenix", "$instance": ".*"}
 
 

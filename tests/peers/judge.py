@@ -35,7 +35,7 @@ def tool(name, package="redis-tools"):
 def program_beside(peer, name):
     """Returns the path of phoenix-NAME in the build tree or the installation that `peer` belongs to."""
     folder = Path(peer).parent
-    found = shutil.which(f"phoenix-{name}", path=f"{folder}:{folder.parent / 'tools' / name}")
+    found = shutil.which(f"phoenix-{name}", path=f"{folder}:{folder.parent / name}")
     expect(found, f"expected phoenix-{name} in the same build as {peer}")
     return Path(found)
 

@@ -24,7 +24,7 @@ from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Process, expect_timely, free_ports, within
 from raft_group import ask
 
-ALERTS = ROOT / "examples/peer/alerts.yml"
+ALERTS = ROOT / "tools/deploy/alerts.yml"
 TABLE = ROOT / "docs/reference/metrics.md"
 # These series exist only briefly. tests/replication/telemetry covers the series of transfers.
 FLEETING = ("phoenix_transfer_", "phoenix_gc_blocked")
@@ -91,7 +91,7 @@ def check_output(peer, text):
     expect(b"phoenix_node_info" in gzip.decompress(get(peer.metrics, headers={"Accept-Encoding": "gzip"})[1]),
            "expected compressed metrics")
     expect(get(peer.metrics, "/secret")[0] == 404, "expected an unknown path to be refused")
-    expect(get(peer.metrics, "/")[1] == (ROOT / "examples/peer/server/page/page.html").read_bytes(), "expected the status page")
+    expect(get(peer.metrics, "/")[1] == (ROOT / "tools/resp/server/page/page.html").read_bytes(), "expected the status page")
     expect(get(peer.metrics, "/metrics?a=b")[0] == 200, "expected a query to be ignored")
     with socket.create_connection((HOST, peer.metrics)) as client:
         client.sendall(b"DELETE /metrics HTTP/1.1\r\n\r\n")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plays the life of the StatefulSet in examples/deploy/kubernetes.yaml, with the manifest's arguments and probes.
+"""Plays the life of the StatefulSet in tools/deploy/kubernetes.yaml, with the manifest's arguments and probes.
 
 Three pods start in parallel, grow to five, shrink to three with `phoenix-admin leave`, and are restarted one by one.
 The long run also restarts all pods at once with swapped addresses, and grows again with the old volumes.
@@ -23,7 +23,7 @@ from peers.processes import ENDS_WITH_US, ROOT, Cluster, Process, within
 from peers.resp import Client, ReplyError
 from raft_group import until_served
 
-MANIFEST = (ROOT / "examples/deploy/kubernetes.yaml").read_text()
+MANIFEST = (ROOT / "tools/deploy/kubernetes.yaml").read_text()
 INSIDE = "PHOENIX_TEST_IN_NAMESPACES"
 PASSWORD = "a password"
 KEYS = ["ordinary", "raft:lock", *(f"placed:{number}" for number in range(20))]

@@ -22,6 +22,6 @@ if missing := [name for name in ("flatbuffers", "crc32c", "cryptography") if not
 if len(sys.argv) < 2 or not Path(sys.argv[1]).is_file():
     sys.exit(sys.modules["__main__"].__doc__)
 SOURCES = ROOT / "examples" / "python"
-BUILT_EXAMPLES = Path(sys.argv[1]).resolve().parents[1]
+BUILT_EXAMPLES = Path(sys.argv[1]).resolve().parents[2] / "examples"
 GENERATED = BUILT_EXAMPLES / "python"
 sys.path += [str(SOURCES), str(GENERATED)]

@@ -385,7 +385,7 @@ def a_restart_removes_only_staged_files(peer):
 
 
 def the_cron_job_keeps_the_last_files(admin, peer, folder):
-    manifest = (ROOT / "examples/deploy/kubernetes-backup.yaml").read_text()
+    manifest = (ROOT / "tools/deploy/kubernetes-backup.yaml").read_text()
     script = re.search(r"- \|\n(.*?)\n *resources:", manifest, re.S)[1].replace("--password-file /etc/phoenix/password", "")
     environment = {**os.environ, "KEEP": "2", "PATH": f"{admin.program.resolve().parent}:{os.environ['PATH']}"}
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the command of examples/deploy/phoenix-peer.service with the sample configuration, and plays the part of systemd
+"""Runs the command of tools/deploy/phoenix-peer.service with the sample configuration, and plays the part of systemd
 on the notification socket and for the journal. Also checks the unit with systemd-analyze, if that is installed.
 tests/deployment/systemd.py runs the unit under systemd itself."""
 
@@ -16,7 +16,7 @@ from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Failed, Process, free_ports, within
 from raft_group import ask
 
-UNIT = ROOT / "examples/deploy/phoenix-peer.service"
+UNIT = ROOT / "tools/deploy/phoenix-peer.service"
 
 
 def verify_unit(cluster):

@@ -1,7 +1,7 @@
 // Tests of `phoenix-bench compare` with recorded runs, so that the data has the noise of a real machine.
 #include "../net/random_seed.hpp"
 #include "recorded_runs.hpp"
-#include <tools/bench/compare/compare.hpp>
+#include <bench/compare/compare.hpp>
 
 #include <boost/test/unit_test.hpp>
 

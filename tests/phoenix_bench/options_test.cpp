@@ -1,4 +1,4 @@
-#include <tools/bench/options.hpp>
+#include <bench/options.hpp>
 
 #include <boost/test/unit_test.hpp>
 

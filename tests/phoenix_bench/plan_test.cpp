@@ -1,5 +1,5 @@
-#include <tools/bench/runner/plan.hpp>
-#include <tools/bench/runner/schedule.hpp>
+#include <bench/runner/plan.hpp>
+#include <bench/runner/schedule.hpp>
 
 #include <boost/test/unit_test.hpp>
 

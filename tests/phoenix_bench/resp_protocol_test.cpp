@@ -1,6 +1,6 @@
 // Tests of the code that encodes requests for Redis-compatible servers and parses the servers' replies.
-#include <tools/bench/workloads/resp_requests.hpp>
-#include <tools/bench/workloads/resp_server.hpp>
+#include <bench/workloads/resp_requests.hpp>
+#include <bench/workloads/resp_server.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -5,8 +5,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
-#include <peer/protocol/protocol.hpp>
-#include <tools/bench/runner/client.hpp>
+#include <bench/runner/client.hpp>
+#include <resp/protocol/protocol.hpp>
 
 #include <boost/test/unit_test.hpp>
 

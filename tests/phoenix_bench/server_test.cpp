@@ -6,8 +6,8 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/when_any.hpp>
 
-#include <tools/bench/runner/control.hpp>
-#include <tools/bench/runner/server.hpp>
+#include <bench/runner/control.hpp>
+#include <bench/runner/server.hpp>
 
 #include <boost/json/serialize.hpp>
 #include <boost/test/unit_test.hpp>

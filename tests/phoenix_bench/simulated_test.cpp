@@ -6,11 +6,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
-#include <tools/bench/runner/client.hpp>
-#include <tools/bench/runner/control.hpp>
-#include <tools/bench/runner/server.hpp>
-#include <tools/bench/runner/sweep.hpp>
-#include <tools/bench/workloads/workload.hpp>
+#include <bench/runner/client.hpp>
+#include <bench/runner/control.hpp>
+#include <bench/runner/server.hpp>
+#include <bench/runner/sweep.hpp>
+#include <bench/workloads/workload.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
-#include <tools/bench/report/terminal.hpp>
-#include <tools/bench/workloads/workload.hpp>
+#include <bench/report/terminal.hpp>
+#include <bench/workloads/workload.hpp>
 
 #include <boost/test/unit_test.hpp>
 

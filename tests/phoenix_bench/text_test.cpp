@@ -1,4 +1,4 @@
-#include <tools/bench/report/text.hpp>
+#include <bench/report/text.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -6,10 +6,10 @@
 
 #include "../net/test_authority.hpp"
 #include "command_bench.hpp"
-#include <peer/acl/client_source.hpp>
-#include <peer/acl/login_throttle.hpp>
-#include <peer/protocol/client_stream.hpp>
-#include <peer/server/client_ports.hpp>
+#include <resp/acl/client_source.hpp>
+#include <resp/acl/login_throttle.hpp>
+#include <resp/protocol/client_stream.hpp>
+#include <resp/server/client_ports.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -5,8 +5,8 @@
 #pragma once
 
 #include "stopped_clock.hpp"
-#include <peer/commands/command.hpp>
-#include <peer/commands/executor.hpp>
+#include <resp/commands/command.hpp>
+#include <resp/commands/executor.hpp>
 
 #include <boost/test/unit_test.hpp>
 

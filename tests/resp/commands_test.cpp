@@ -1,6 +1,6 @@
 #include "command_bench.hpp"
-#include <peer/commands/command.hpp>
-#include <peer/protocol/glob.hpp>
+#include <resp/commands/command.hpp>
+#include <resp/protocol/glob.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // Tests the default memory limit, with the files of control groups in a folder that stands for the root.
-#include <peer/config/control_group.hpp>
+#include <resp/config/control_group.hpp>
 
 #include <boost/test/unit_test.hpp>
 

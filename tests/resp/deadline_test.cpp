@@ -2,7 +2,7 @@
 // such steps, and compare the peers' states with a model that records every write.
 #include <phoenix/crdt/laws.hpp>
 
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 

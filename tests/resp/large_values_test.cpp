@@ -2,8 +2,8 @@
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 
 #include "command_bench.hpp"
-#include <peer/protocol/protocol.hpp>
-#include <peer/server/reply_backlog.hpp>
+#include <resp/protocol/protocol.hpp>
+#include <resp/server/reply_backlog.hpp>
 
 #include <boost/test/unit_test.hpp>
 

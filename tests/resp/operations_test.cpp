@@ -2,7 +2,7 @@
 #include <phoenix/replication/client.hpp>
 
 #include "command_bench.hpp"
-#include <peer/commands/operation_commands.hpp>
+#include <resp/commands/operation_commands.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,4 +1,4 @@
-#include <peer/protocol/protocol.hpp>
+#include <resp/protocol/protocol.hpp>
 
 #include <boost/test/unit_test.hpp>
 

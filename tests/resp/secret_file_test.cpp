@@ -1,5 +1,5 @@
 // Tests the parser of secret files, which must tolerate different line endings, extra spaces and empty lines.
-#include <peer/config/secret_file.hpp>
+#include <resp/config/secret_file.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -9,7 +9,7 @@
 
 #include "agents/exchange/conflict_server.hpp"
 #include "stopped_clock.hpp"
-#include <peer/server/server.hpp>
+#include <resp/server/server.hpp>
 
 #include <boost/test/unit_test.hpp>
 

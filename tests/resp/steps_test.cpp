@@ -1,6 +1,6 @@
 // A long-running command pauses between its steps, so that other clients can be served.
 #include "command_bench.hpp"
-#include <peer/commands/command.hpp>
+#include <resp/commands/command.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,7 @@
 // A cluster clock that only the test advances.
 #pragma once
 
-#include <peer/keyspace/expiry_clock.hpp>
+#include <resp/keyspace/expiry_clock.hpp>
 
 namespace resp {
 

@@ -1,7 +1,7 @@
 // Tests the commands that combine, sample, copy and slice values, where tests/peers/replies.py cannot compare them with
 // Redis: large values, random choices, limits, and concurrent writes.
 #include "command_bench.hpp"
-#include <peer/commands/decimal.hpp>
+#include <resp/commands/decimal.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -4,7 +4,7 @@
 
 #include "../net/random_seed.hpp"
 #include "shard/repair/state_index.hpp"
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // A `redis_value` must eventually drop all data about deleted keys and about earlier runs (incarnations) of a node.
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,7 @@
 #include <phoenix/crdt/laws.hpp>
 
 #include "../net/random_seed.hpp"
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,14 +1,14 @@
 # phoenix-sim, and a sample of seeds as tests. The simulated clusters replicate resp::redis_value, a type from
-# the RESP example.
+# phoenix-peer.
 phoenix_sources(sources)
 add_executable(phoenix_sim ${sources} ../net/test_authority.cpp ../support/test_cluster.cpp)
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
-target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_peer phoenix::replication phoenix::sim_runner
+target_link_libraries(phoenix_sim PRIVATE phoenix_warnings tool_resp phoenix::replication phoenix::sim_runner
   OpenSSL::SSL OpenSSL::Crypto)
 phoenix_link_libraries_first(phoenix_sim)
-# phoenix-sim reuses the precompiled header of the examples, and so needs the same flags.
+# phoenix-sim reuses the precompiled header of phoenix-peer, and so needs the same flags.
 set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)
-target_precompile_headers(phoenix_sim REUSE_FROM example_peer)
+target_precompile_headers(phoenix_sim REUSE_FROM tool_resp)
 set_source_files_properties(frame_fields.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON
   COMPILE_DEFINITIONS "PHOENIX_SCHEMA_DIRECTORY=\"${PROJECT_SOURCE_DIR}/codec/schema\"")
 if(PHOENIX_QUICK_PROGRAMS)

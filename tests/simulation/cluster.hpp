@@ -17,7 +17,7 @@
 
 #include "base/part_options.hpp"
 #include "scenario_nodes.hpp"
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -6,7 +6,7 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include <peer/keyspace/redis_value.hpp>
+#include <resp/keyspace/redis_value.hpp>
 
 #include <algorithm>
 #include <array>

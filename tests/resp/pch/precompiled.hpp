@@ -1,6 +1,6 @@
 // Headers that most tests of this folder include.
-#include <peer/commands/command.hpp>
-#include <peer/commands/executor.hpp>
+#include <resp/commands/command.hpp>
+#include <resp/commands/executor.hpp>
 
 #include <boost/test/unit_test.hpp>
 

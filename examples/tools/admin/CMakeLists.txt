@@ -1,6 +1,0 @@
-find_package(CLI11 REQUIRED)
-phoenix_sources(sources)
-add_executable(example_phoenix_admin ${sources})
-set_target_properties(example_phoenix_admin PROPERTIES OUTPUT_NAME phoenix-admin)
-target_link_libraries(example_phoenix_admin PRIVATE phoenix_warnings example_peer example_resp_client CLI11::CLI11)
-target_precompile_headers(example_phoenix_admin REUSE_FROM example_peer)

@@ -1,0 +1,49 @@
+// phoenix-admin: inspects and repairs running nodes and their files.
+#include <phoenix/config.hpp>
+
+#include "commands.hpp"
+#include <resp/config/command_line.hpp>
+
+#include <exception>
+#include <iostream>
+#include <map>
+#include <string>
+#include <utility>
+
+int main(int argc, char** argv) {
+    using namespace admin;
+    constexpr const char* version = "phoenix-admin " PHOENIX_VERSION_STRING;
+    CLI::App app(
+        "phoenix-admin: inspects and repairs running nodes and their files. Each subcommand has a --help.");
+    app.set_version_flag("--version", version);
+    std::map<std::string, action> actions;
+    for (const auto& [name, define] :
+         {std::pair("backup", &define_backup), std::pair("diff", &define_diff),
+          std::pair("frames", &define_frames), std::pair("health", &define_health),
+          std::pair("journal", &define_journal), std::pair("leave", &define_leave),
+          std::pair("may-stop", &define_may_stop), std::pair("raft", &define_raft),
+          std::pair("verify", &define_verify)}) {
+        CLI::App* const command = app.add_subcommand(name);
+        command->set_version_flag("--version", version);
+        actions[name] = define(*command);
+    }
+    app.require_subcommand(1);
+    const auto failure = [&app] {
+        return app.got_subcommand("health") ? no_verdict : failed;
+    };
+    try {
+        resp::parse_command_line(app, argc, argv);
+    } catch (const CLI::ParseError& error) {
+        if (app.get_subcommands().empty()) {
+            app.failure_message(CLI::FailureMessage::help); // lists the subcommands
+        }
+        return app.exit(error) == 0 ? succeeded : failure();
+    }
+    const std::string chosen = app.get_subcommands().front()->get_name();
+    try {
+        return actions.at(chosen)();
+    } catch (const std::exception& error) {
+        std::cerr << "phoenix-admin " << chosen << ": " << error.what() << '\n';
+        return failure();
+    }
+}

@@ -1,0 +1,15 @@
+# All sources except phoenix_peer.cpp form a library, which the tests link, too.
+find_package(CLI11 REQUIRED)
+find_package(Tomlplusplus MODULE REQUIRED)
+phoenix_sources(sources)
+list(REMOVE_ITEM sources phoenix_peer.cpp)
+add_library(tool_resp STATIC ${sources})
+phoenix_embed_page(tool_resp server/page page.html)
+phoenix_batch_by_folder(tool_resp)
+target_include_directories(tool_resp PUBLIC "${PROJECT_SOURCE_DIR}/tools")
+target_link_libraries(tool_resp PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls
+  PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
+target_precompile_headers(tool_resp PRIVATE pch/precompiled.hpp)
+add_executable(phoenix-peer phoenix_peer.cpp)
+target_link_libraries(phoenix-peer PRIVATE phoenix_warnings tool_resp)
+target_precompile_headers(phoenix-peer REUSE_FROM tool_resp)

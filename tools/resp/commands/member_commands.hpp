@@ -1,0 +1,30 @@
+// The commands about the members: PHOENIX.MEMBERS for a list that the peers agree on, PHOENIX.FORGET and PHOENIX.HEALTH.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group.hpp>
+
+#include <resp/commands/executor.hpp>
+
+#include <span>
+#include <string_view>
+
+namespace resp {
+
+/// Writes the reply. `members` is null if the peer runs without --raft-members. `keys` is the group of the consensus
+/// keys. Throws command_error. All arguments must stay valid until the task ends.
+[[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
+                                         replication::raft::group keys,
+                                         std::span<const std::string_view> request, reply_writer& reply);
+
+/// Like answer_members(), for PHOENIX.FORGET.
+[[nodiscard]] net::task<> answer_forget(replication::node* local, std::span<const std::string_view> request,
+                                        reply_writer& reply);
+
+/// Like answer_members(), for PHOENIX.HEALTH.
+[[nodiscard]] net::task<> answer_health(replication::node* local, std::span<const std::string_view> request,
+                                        reply_writer& reply);
+
+} // namespace resp

@@ -1,0 +1,17 @@
+// Keeps a connection open until its client has read the last reply. A closed stream does that too, but only for a few
+// seconds, whereas a client may need a minute to finish sending the request that was refused.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+
+#include <resp/protocol/client_stream.hpp>
+
+#include <cstdint>
+
+namespace resp {
+
+/// Reads and drops input until the client has closed its side. Returns false if the client takes too long, or sends too
+/// much. `sent_bytes` must grow whenever output is sent.
+[[nodiscard]] net::task<bool> discard_input(client_stream& peer, const std::uint64_t& sent_bytes);
+
+} // namespace resp
