@@ -1,10 +1,11 @@
-# Each file in basics/sources.txt becomes a program of the same name.
+# Each file in sources.txt becomes a program of the same name.
+httplib = dependency('cpp-httplib', required: false, include_type: 'system')
 example_programs = {}
-foreach source : fs.read('basics/sources.txt').strip().split('\n')
-  if source != ''
-    example_programs += {fs.stem(source): executable(fs.stem(source), 'basics' / source,
-      dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])}
+foreach source : fs.read('sources.txt').strip().split('\n')
+  is_gateway = source == 'embed/gateway.cpp'
+  if httplib.found() or not is_gateway
+    example_programs += {fs.stem(source): executable(fs.stem(source), source,
+      dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio, is_gateway ? httplib : []])}
   endif
 endforeach
 subdir('python')
-subdir('basics/http')

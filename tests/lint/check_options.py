@@ -13,7 +13,7 @@ HEADER = "replication/include/phoenix/replication/options.hpp"
 TUNING_HEADER = "replication/include/phoenix/replication/detail/tuning.hpp"
 SUPPORTED_HEADER = re.compile(r"\w+/include/(?!.*/detail/).*\.hpp")
 PAGE = "docs/reference/options.md"
-WITHOUT_TUNING = ("README.md", "docs/tutorial.md", "docs/guides/", "examples/basics/", "tests/guides/")
+WITHOUT_TUNING = ("README.md", "docs/tutorial.md", "docs/guides/", "examples/", "tests/guides/")
 
 STRUCT = re.compile(r"^struct (\w+) \{$(.*?)^\};", re.MULTILINE | re.DOTALL)
 FIELD = re.compile(r"^    (?!void )(\w[^=;\n]*?) (\w+)(?: =[^;]*|\{[^;]*\})?;", re.MULTILINE)

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import tree
 
-MIB_MAX = {"hits.cpp": 342, "hello-peer.cpp": 362} # in ascending order
+MIB_MAX = {"embed/hits.cpp": 342, "peer/hello-peer.cpp": 362} # in ascending order
 
 
 def main():
     compiler = sys.argv[1]
     for (name, mib_max), level in itertools.product(MIB_MAX.items(), ("-O0", "-O2")):
-        source = Path(__file__).parents[2] / "examples/basics" / name
+        source = Path(__file__).parents[2] / "examples" / name
         subprocess.run([compiler, "-std=c++20", level, *tree.include_flags(), "-c", str(source), "-o", os.devnull],
                        env={**os.environ, "CCACHE_DISABLE": "1"}, check=True)
         mib = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss / 1024 # the peak of all compiler runs so far

@@ -29,7 +29,7 @@ find_package(PostgreSQL REQUIRED)
 link_libraries(phoenix::net PostgreSQL::PostgreSQL)
 add_executable(name_server "{HERE}/apps/name_server.cpp")
 add_executable(postgres_query "{HERE}/apps/postgres_query.cpp")
-add_executable(echo "{HERE.parents[1]}/examples/basics/echo.cpp")
+add_executable(echo "{HERE.parents[1]}/examples/net/echo.cpp")
 """
 
 

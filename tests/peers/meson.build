@@ -33,6 +33,6 @@ if is_variable('phoenix_peer')
   test('peers/baseline', python, args: ['-B', files('baseline.py'), phoenix_peer, '--agent-node', agent_node],
     timeout: 300, suite: 'peers', is_parallel: false)
 endif
-if is_variable('gateway')
-  test('peers/gateway_example', python, args: ['-B', files('gateway_example.py'), gateway], timeout: 300, suite: 'peers')
+if get_option('examples') and 'gateway' in example_programs
+  test('peers/gateway_example', python, args: ['-B', files('gateway_example.py'), example_programs['gateway']], timeout: 300, suite: 'peers')
 endif

@@ -122,7 +122,7 @@ def main():
     debian.set_defaults(check=try_debian)
     arguments = vars(parser.parse_args())
     with tempfile.TemporaryDirectory(prefix="phoenix-outside-") as folder:
-        shutil.copy(ROOT / "examples/basics/hits.cpp", folder)
+        shutil.copy(ROOT / "examples/embed/hits.cpp", folder)
         arguments.pop("check")(Path(folder), **arguments)
     print("right")
 

@@ -114,7 +114,7 @@ void add_named(type_registry& types) {
     search = os.pathsep.join(filter(None, [str(folder), os.environ.get("PKG_CONFIG_PATH")]))
     flags = subprocess.run(["pkg-config", "--cflags", "--libs", "phoenix_replication"], check=True, text=True,
                            stdout=subprocess.PIPE, env={**os.environ, "PKG_CONFIG_PATH": search}).stdout
-    run(options.other_compiler or options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/basics/hits.cpp", named,
+    run(options.other_compiler or options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/embed/hits.cpp", named,
         "-o", program, *shlex.split(flags))
 
 

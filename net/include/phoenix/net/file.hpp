@@ -125,7 +125,7 @@ public:
     /// error. Opening the file again does not help, since reads may return data that is not on disk. To continue, write
     /// the data to a new file, synchronize it, rename it over the old one, and synchronize the directory. Take these
     /// steps on every start, because a program cannot know about earlier failures (see
-    /// examples/basics/durable-log.cpp).
+    /// examples/net/durable-log.cpp).
     [[nodiscard]] task<> sync_data();
 
     /// Returns the length in bytes. Throws ESPIPE for a pipe, which has none.

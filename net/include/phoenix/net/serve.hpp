@@ -11,7 +11,7 @@
 // If a connection cannot be accepted because descriptors or memory have run out, serve() logs a warning, pauses, and
 // tries again. New connections wait in the kernel's backlog meanwhile. An exception from a handler never ends the
 // program: serve() only logs a warning. If the client merely disconnected (errc::end_of_stream, a reset), the message
-// has the level `debug`. To end the program after a failure such as a disk error, see examples/basics/durable-log.cpp.
+// has the level `debug`. To end the program after a failure such as a disk error, see examples/net/durable-log.cpp.
 //
 // serve() ends only after all handlers have ended. If serve() is stopped, it cancels the handlers and throws
 // errc::canceled. If the listener fails, serve() cancels the handlers and throws the listener's error. If the listener

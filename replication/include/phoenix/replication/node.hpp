@@ -25,7 +25,7 @@
 //
 // Use a node only on its loop's thread. Destroy it before the loop, but only after node::run() has ended. In the
 // example, loop::run() waits until node::run() has ended. A program that runs its own asio::io_context must do this
-// waiting itself, even if a handler throws: see examples/basics/embed-node.cpp.
+// waiting itself, even if a handler throws: see examples/embed/embed-node.cpp.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -1,4 +1,4 @@
-// A node like hello-peer, which also lets clients such as python/peer.py change its counter and its set:
+// A node like hello-peer, which also lets clients such as examples/python/peer.py change its counter and its set:
 //   hello-clients 1 7901 7902
 //   hello-clients 2 7902 7901
 // Type a name to add it to the set and increment the counter, or `-` and a name to remove it. Ctrl-D ends the process.
@@ -22,7 +22,7 @@ int main(int argc, char** argv) try {
         std::cerr << "usage: hello-clients ID PORT PEER_PORT\n";
         return 2;
     }
-    // python/crdts.py implements these two encodings, which are simpler than those of the default types.
+    // examples/python/crdts.py implements these two encodings, which are simpler than those of the default types.
     replication::type_registry types;
     types.add<counter>("counter");
     types.add<names>("names");

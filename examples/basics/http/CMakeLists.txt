@@ -1,6 +1,0 @@
-find_package(CppHttplib MODULE)
-if(CppHttplib_FOUND)
-  add_executable(example_gateway gateway.cpp)
-  set_target_properties(example_gateway PROPERTIES OUTPUT_NAME gateway)
-  target_link_libraries(example_gateway PRIVATE phoenix_warnings phoenix::threads phoenix::keyspace cpp_httplib::cpp_httplib)
-endif()
