@@ -55,7 +55,7 @@ endif
 foreach name : ['uring', 'lz4', 'snappy', 'zstd']
   add_project_arguments('-DPHOENIX_HAS_@0@=@1@'.format(name.to_upper(), get_option(name) ? 1 : 0), language: 'cpp')
 endforeach
-phoenix_options = declare_dependency(include_directories: 'include', dependencies: fmt)
+phoenix_options = declare_dependency(include_directories: 'common/include', dependencies: fmt)
 
 folders = ['net', 'codec', 'crdt', 'replication']
 # Only a library itself and the tests see its src/.
@@ -85,7 +85,7 @@ foreach option, folder : {'tests': 'tests', 'benchmarks': 'tests/bench'}
 endforeach
 
 # Installs the public headers as <phoenix/net/...>, and pkg-config files.
-foreach folder : ['.'] + folders
+foreach folder : ['common'] + folders
   install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'),
     exclude_files: 'codec/detail/generated/meson.build')
 endforeach

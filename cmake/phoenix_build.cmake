@@ -44,7 +44,7 @@ if(PHOENIX_NET_ONLY)
   set(PHOENIX_FOLDERS net)
 endif()
 
-file(STRINGS "${PROJECT_SOURCE_DIR}/include/phoenix/config.hpp" version REGEX "PHOENIX_VERSION_STRING")
+file(STRINGS "${PROJECT_SOURCE_DIR}/common/include/phoenix/config.hpp" version REGEX "PHOENIX_VERSION_STRING")
 if(NOT version MATCHES "\"${PROJECT_VERSION}\"")
   message(FATAL_ERROR "expected the version ${PROJECT_VERSION} in config.hpp, found: ${version}")
 endif()
@@ -53,7 +53,7 @@ add_library(phoenix_options INTERFACE)
 set_target_properties(phoenix_options PROPERTIES EXPORT_NAME options)
 target_compile_features(phoenix_options INTERFACE cxx_std_20)
 target_include_directories(phoenix_options INTERFACE
-  "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>" "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
+  "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/common/include>" "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
 
 # Libraries link this target as $<BUILD_INTERFACE:phoenix_warnings>, so that the installed package does not refer to it.
 add_library(phoenix_warnings INTERFACE)

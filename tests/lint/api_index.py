@@ -15,7 +15,7 @@ HEADING = """## All headers and names
 
 `scripts/format` generates this index. The members of a class are documented in its header, and in the HTML reference.
 """
-SUPPORTED = re.compile(r"(?:\w+/)?include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
+SUPPORTED = re.compile(r"\w+/include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
 FOR_USERS = re.compile(r"docs/guides/|docs/tutorial|examples/|tests/guides/|README")
 UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\.\./(net|codec|crdt|replication)/src/")
 NAMESPACE = re.compile(r"(inline )?namespace ([\w:]+) \{$")

@@ -64,7 +64,7 @@ def layer_of(path):
 def resolve(path, kind, name, known):
     """Returns the project's file that an include names; None for a header of another project."""
     if name.startswith("phoenix/"):
-        return f"include/{name}" if name.count("/") == 1 else f"{name.split('/')[1]}/include/{name}"
+        return f"common/include/{name}" if name.count("/") == 1 else f"{name.split('/')[1]}/include/{name}"
     if kind == "<":
         return None
     here = path.split("/")[0]
@@ -79,7 +79,7 @@ def complaint(path, target):
     here, there = path.split("/")[0], target.split("/")[0]
     if here == "examples" and there in tree.FLOORS and ("/detail/" in target or "/src/" in target):
         return "examples may include only supported headers"
-    if here in GROUND and there not in (here, "include"):
+    if here in GROUND and there not in (here, "common"):
         return f"{here} includes only itself and <phoenix/config.hpp>"
     if path.startswith(f"{here}/include/") and target.startswith(f"{there}/src/"):
         return "a public header may not include from src/, which is not installed"

@@ -56,7 +56,7 @@ def generated_headers():
 
 def include_flags():
     """Returns the compiler's flags for the public headers of this tree."""
-    return [f"-I{generated_headers().name}", *(f"-I{root() / folder / 'include'}" for folder in (".", *FLOORS))]
+    return [f"-I{generated_headers().name}", *(f"-I{root() / folder / 'include'}" for folder in ("common", *FLOORS))]
 
 
 def read(root, path):
