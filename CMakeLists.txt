@@ -39,7 +39,7 @@ include(phoenix_build)
 include(phoenix_dependencies)
 include(phoenix_check_coroutines)
 
-# A build with the thread sanitizer has only those parts of codec, crdt and replication that tests/threads needs.
+# A build with the thread sanitizer has only those parts of codec, crdt and replication that tests/replication/threads needs.
 set(without_threads "")
 if(PHOENIX_SANITIZE STREQUAL "thread")
   set(without_threads EXCLUDE_FROM_ALL)

@@ -6,7 +6,7 @@ boost_test = declare_dependency(
   dependencies: [dependency('boost', version: '>=1.81', modules: ['unit_test_framework']), private_headers])
 
 foreach folder : get_option('test_folders')
-  if folder != 'resp' or get_option('examples')
+  if folder != 'tools/resp' or get_option('examples')
     subdir(folder)
   endif
 endforeach

@@ -13,7 +13,7 @@ from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, free_ports, within
 from raft_group import ask
 
-sys.path.append(str(ROOT / "tests/phoenix_bench"))
+sys.path.append(str(ROOT / "tests/tools/bench"))
 from chromium import Chromium  # noqa: E402
 
 SHARDS = 64

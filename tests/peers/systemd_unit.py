@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the command of tools/deploy/phoenix-peer.service with the sample configuration, and plays the part of systemd
 on the notification socket and for the journal. Also checks the unit with systemd-analyze, if that is installed.
-tests/deployment/systemd.py runs the unit under systemd itself."""
+tests/tools/deploy/systemd.py runs the unit under systemd itself."""
 
 import json
 import os

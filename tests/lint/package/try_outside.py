@@ -21,7 +21,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tests/deployment"))
+sys.path.insert(0, str(ROOT / "tests/tools/deploy"))
 
 from machine import make_root  # noqa: E402
 

@@ -4,7 +4,7 @@
 #include <phoenix/replication/testing.hpp>
 
 #include "../../support/test_cluster.hpp"
-#include "../store/tally.hpp"
+#include "../shard/store/tally.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -8,8 +8,8 @@
 
 #include "../../support/test_cluster.hpp"
 #include "../from_environment.hpp"
-#include "../persistence/cancellation.hpp"
-#include "../persistence/whole_files.hpp"
+#include "../shard/persistence/cancellation.hpp"
+#include "../shard/persistence/whole_files.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -9,7 +9,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
-#include "../store/tally.hpp"
+#include "../shard/store/tally.hpp"
 #include "member_lab.hpp"
 #include "services/client/client_copy.hpp"
 #include "services/client/copy_stream.hpp"

@@ -4,7 +4,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
-#include "../delta/lab.hpp"
+#include "../shard/delta/lab.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "shard/shard.hpp"
 

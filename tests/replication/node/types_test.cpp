@@ -4,7 +4,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../store/tally.hpp"
+#include "../shard/store/tally.hpp"
 #include "node_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

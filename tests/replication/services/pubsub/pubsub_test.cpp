@@ -1,0 +1,363 @@
+#include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
+
+#include "../../../support/test_cluster.hpp"
+#include "../../telemetry/scrape.hpp"
+#include "base/builtin_protocol.hpp"
+#include "cluster/member_source.hpp"
+#include "services/pubsub/packet_inbox.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <map>
+#include <random>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+using namespace std::chrono_literals;
+
+BOOST_AUTO_TEST_SUITE(pubsub_test)
+
+namespace {
+
+/// Records messages, as in "news=tea ".
+struct reader {
+    reader(const test_node& at, std::string_view name, topic_kind kind = topic_kind::channel)
+        : reading(at->channels().subscribe(kind, name, [this](const channel_message& got) {
+              text.append(got.channel).append("=").append(got.payload).append(" ");
+          })) {}
+
+    std::string take() { return std::exchange(text, {}); }
+
+    std::string text;
+    subscription reading;
+};
+
+struct pubsub_lab : test_cluster {
+    using test_cluster::test_cluster;
+
+    /// Adds a node that dials the given ones.
+    test_node& start(const std::vector<std::size_t>& dialled) {
+        test_node& added = add_dialling(dialled);
+        added.options.pubsub.backlog_bytes_max = 1024UL * 1024;
+        world.run_for(100ms);
+        return added;
+    }
+
+    static net::task<> confirm(node* at, std::function<void()> then) {
+        co_await at->channels().until_subscribed();
+        then();
+    }
+
+    static void once_subscribed(const test_node& at, std::function<void()> then) {
+        at.machine().here().spawn(confirm(&*at, std::move(then)));
+    }
+};
+
+/// Three nodes in a line: 1 - 2 - 3.
+struct line_of_three : pubsub_lab {
+    test_node& one = start({});
+    test_node& two = start({1});
+    test_node& three = start({2});
+};
+
+/// Makes its node announce what the node of a program without these parts announces.
+struct lacking_parts final : protocol {
+    explicit lacking_parts(std::uint64_t bits) : features(bits) {}
+
+    void attach(const node_context& node) override { node.internals.host.announce_feature(features); }
+
+    std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void link_up(net::monotonic_time, link_id, const link_peer&) override {}
+
+    void link_down(net::monotonic_time, link_id) noexcept override {}
+
+    void receive(net::monotonic_time, link_id, const codec::received_frame&) override {}
+
+    void tick(net::monotonic_time, protocol_output&) override {}
+
+    std::uint64_t features;
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_of_three) {
+    BOOST_TEST(one->channels().publish("news", "early") == 0U);
+    reader near(one, "news");
+    reader far(three, "news");
+    reader twin(three, "news");
+    reader wide(three, "n[a-e]*", topic_kind::pattern);
+    world.run_for(50ms);
+    BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 3U);
+    BOOST_TEST(two->channels().topics(topic_kind::channel) == std::vector<std::string>{"news"});
+    BOOST_TEST(one->channels().publish("news", "tea") == 4U);
+    BOOST_TEST(one->channels().publish("names", "") == 1U);
+    BOOST_TEST(one->channels().publish("notes", "none") == 0U);
+    world.run_for(50ms);
+    BOOST_TEST(near.take() + far.take() + twin.take() == "news=tea news=tea news=tea ");
+    BOOST_TEST(wide.take() == "news=tea names= ");
+    BOOST_TEST(scrape(*two).value("phoenix_pubsub_received_total") == 0);
+    twin.reading.end();
+    wide.reading.end();
+    world.run_for(50ms);
+    BOOST_TEST(one->channels().publish("news", "cake") == 2U);
+    world.kill(three.machine());
+    world.run_for(50ms);
+    BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 1U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
+    reader far(three, "a");
+    world.run_for(50ms);
+    const std::string large = std::string(700'000, 'x') + "y";
+    one->channels().publish("a", "1");
+    one->channels().publish("a", large);
+    one->channels().publish("a", "2");
+    world.run_for(1s);
+    BOOST_TEST((far.take() == "a=1 a=" + large + " a=2 "));
+    BOOST_CHECK_THROW(one->channels().publish("a", std::string(pubsub::payload_bytes_max + 1, 'x')),
+                      std::system_error);
+    BOOST_CHECK_THROW(reader(one, std::string(pubsub::name_bytes_max + 1, 'x')), std::system_error);
+    BOOST_CHECK_NO_THROW(reader(one, std::string(pubsub::name_bytes_max, 'x')));
+    BOOST_CHECK_THROW(std::ignore = unstable::rooms(*one)->join("phoenix.channel/a", {}), std::system_error);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, line_of_three) {
+    std::string seen;
+    const subscription reading = three->channels().subscribe("done", [&](const channel_message&) {
+        seen += std::to_string(three->open<crdt::or_set<std::string>>("results")->size());
+    });
+    world.run_for(5s);
+    for (const char letter : {'a', 'b', 'c'}) {
+        one->open<crdt::or_set<std::string>>("results").update(
+            [&](auto set) { set.add(std::string(600'000, letter)); });
+        one->channels().publish("done", "");
+        world.run_for(300ms);
+    }
+    BOOST_TEST(seen == "123");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) {
+    reader first(two, "a");
+    std::size_t receivers = 0;
+    once_subscribed(two, [&] { receivers = one->channels().subscribers(topic_kind::channel, "a"); });
+    world.run_for(50ms);
+    BOOST_TEST(receivers == 1U);
+
+    // A frozen node delays only one subscription.
+    world.pause(three.machine(), 3s);
+    int confirmed = 0;
+    const reader second(two, "b");
+    once_subscribed(two, [&] { ++confirmed; });
+    world.run_for(900ms);
+    BOOST_TEST(confirmed == 0);
+    world.run_for(200ms);
+    const reader third(two, "c");
+    once_subscribed(two, [&] { ++confirmed; });
+    world.run_for(50ms);
+    BOOST_TEST(confirmed == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_nor_sent_entries) {
+    lacking_parts lacking(codec::feature::no_presence | codec::feature::no_pubsub);
+    pubsub_lab lab;
+    test_node& one = lab.start({});
+    test_node& bare = lab.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    bare.start_with(lacking);
+    lab.world.run_for(2s);
+    BOOST_TEST_REQUIRE(one.is_linked(2));
+    BOOST_TEST(!one.has_said("relays neither"));
+    const reader listening(one, "a");
+    bool is_over = false;
+    pubsub_lab::once_subscribed(one, [&] { is_over = true; });
+    lab.world.run_for(50ms);
+    BOOST_TEST(is_over);
+    BOOST_TEST(one.has_said("node 2 relays neither"));
+    BOOST_TEST(bare->channels().subscribers(topic_kind::channel, "a") == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(messages_avoid_a_relay_without_publish_and_subscribe) {
+    lacking_parts lacking(codec::feature::no_pubsub);
+    pubsub_lab lab;
+    test_node& one = lab.start({});
+    lab.add(test_cluster::options(2, {"10.0.0.1:7000"})).start_with(lacking);
+    test_node& three = lab.start({2});
+    test_node& behind = lab.start({1});
+    lab.world.run_for(2s);
+    reader listening(three, "a");
+    lab.world.run_for(2s);
+    BOOST_TEST(one->channels().publish("a", "unreachable") == 0U);
+    BOOST_TEST(behind->channels().publish("a", "unreachable") == 0U);
+
+    // This path is longer, so heartbeats still arrive first through node 2.
+    lab.start({1});
+    lab.start({3, 5});
+    lab.world.run_for(3s);
+    for (const test_node* const from : {&one, &behind}) {
+        for (int round = 0; round < 20; ++round) {
+            BOOST_TEST((*from)->channels().publish("a", "tea") == 1U);
+            lab.world.run_for(130ms);
+            BOOST_TEST(listening.take() == "a=tea ");
+        }
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {
+    world.pause(three.machine(), 3s);
+    reader brief(two, "a");
+    bool is_over = false;
+    once_subscribed(two, [&] { is_over = true; });
+    world.run_for(50ms);
+    brief.reading.end();
+    world.run_for(50ms);
+    BOOST_TEST(is_over);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_three) {
+    reader fast(one, "a");
+    reader slow(three, "a");
+    world.run_for(50ms);
+    world.pause(three.machine(), 1s);
+    std::mt19937 noise(1);
+    std::string payload(100'000, ' ');
+    for (int round = 0; round < 100; ++round) {
+        std::ranges::generate(payload, [&] { return static_cast<char>(noise()); });
+        two->channels().publish("a", payload);
+        world.run_for(5ms);
+    }
+    BOOST_TEST(scrape(*two).value("phoenix_pubsub_backlog_bytes") < 1'200'000);
+    world.run_for(2s);
+    const auto dropped = static_cast<std::size_t>(scrape(*two).value("phoenix_pubsub_dropped_total"));
+    BOOST_TEST(dropped > 0U);
+    BOOST_TEST(two.has_said("backlog_bytes_max"));
+    BOOST_TEST(fast.text.size() == 100 * (payload.size() + 3));
+    BOOST_TEST(slow.text.size() == (100 - dropped) * (payload.size() + 3));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_three) {
+    subscription once;
+    once = two->channels().subscribe("ping", [&](const channel_message& got) {
+        once.end();
+        two->channels().publish("pong", got.payload);
+        throw std::runtime_error("spilled");
+    });
+    reader answers(one, "pong");
+    world.run_for(50ms);
+    one->channels().publish("ping", "1");
+    one->channels().publish("ping", "2");
+    world.run_for(50ms);
+    BOOST_TEST(answers.take() == "pong=1 ");
+    BOOST_TEST(two.has_said("spilled"));
+    BOOST_TEST(one->channels().publish("ping", "3") == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) {
+    reader last(two, "a");
+    world.run_for(5s);
+    one->channels().publish("a", std::string(900'000, 'x'));
+    world.stop(one.machine());
+    world.run_for(2s);
+    BOOST_TEST(last.text.size() == 900'003U);
+}
+
+BOOST_AUTO_TEST_CASE(relayed_pieces_wait_for_those_that_they_have_overtaken) {
+    const net::monotonic_time start;
+    packet_inbox inbox({}, start);
+    const std::array<std::byte, 1> half{};
+    const auto add = [&](std::uint64_t number, std::uint32_t offset) {
+        inbox.add(start, {{.number = number, .previous = number - 1, .hops = 1, .offset = offset, .total = 2},
+                          half});
+    };
+    const auto take = [&](net::nanoseconds after) {
+        const std::optional<packet_piece> packet = inbox.take(start + after, 0);
+        return packet ? packet->head.number : 0;
+    };
+    add(1, 1);
+    BOOST_TEST(take(0s) == 0U);
+    add(1, 0);
+    BOOST_TEST(take(0s) == 1U);
+    add(2, 0);
+    add(3, 0);
+    add(3, 1);
+    BOOST_TEST(take(0s) == 0U);
+    BOOST_TEST(take(1s) == 3U);
+    BOOST_TEST(inbox.take_gaps() == 1U);
+    add(2, 1);
+    BOOST_TEST(inbox.empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_new_direct_link_does_not_lose_the_pieces_that_are_being_relayed) {
+    const net::monotonic_time now;
+    packet_inbox inbox({}, now);
+    std::string taken;
+    for (const codec::publication_head& head :
+         {codec::publication_head{.number = 1, .hops = 1},
+          codec::publication_head{.number = 3, .previous = 2},
+          codec::publication_head{.number = 2, .previous = 1, .hops = 1}}) {
+        inbox.add(now, {head, {}});
+        while (const std::optional<packet_piece> packet = inbox.take(now, 0)) {
+            taken += std::to_string(packet->head.number);
+        }
+    }
+    BOOST_TEST(taken == "123");
+}
+
+BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
+    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        pubsub_lab lab(seed);
+        const std::vector<test_node*> ring{&lab.start({}), &lab.start({1}), &lab.start({2}),
+                                           &lab.start({1, 3})};
+        std::map<std::pair<const test_node*, std::string>, int> last;
+        std::size_t arrived = 0;
+        std::vector<subscription> readers;
+        for (const test_node* const each : ring) {
+            readers.push_back((*each)->channels().subscribe(
+                topic_kind::pattern, "*", [&, each](const channel_message& got) {
+                    const int number = std::stoi(std::string(got.payload));
+                    const int before = std::exchange(last[{each, std::string(got.channel)}], number);
+                    BOOST_TEST(before < number);
+                    ++arrived;
+                }));
+        }
+        std::mt19937_64 random(seed);
+        int published = 0;
+        const auto publish_everywhere = [&] {
+            for (const test_node* const each : ring) {
+                const std::string padding(random() % 50 == 0 ? 100'000 : 0, ' ');
+                (*each)->channels().publish(std::to_string((*each)->self().node),
+                                            std::to_string(++published) + padding);
+            }
+            lab.world.run_for(std::chrono::milliseconds(random() % 2 * (random() % 100)));
+        };
+        for (int round = 0; round < 12; ++round) {
+            const std::size_t index = random() % 4;
+            const test_node& from = *ring[index];
+            const test_node& to = *ring[(index + 1) % 4];
+            random() % 2 == 0 ? testing::cut(*from, to->self().node)
+                              : lab.world.clog(from.machine(), to.machine());
+            for (std::uint64_t left = random() % 60; left > 0; --left) {
+                publish_everywhere();
+            }
+            testing::heal(*from, to->self().node);
+            lab.world.unclog(from.machine(), to.machine());
+        }
+        // Without faults, nothing is lost, although the opposite nodes have two routes of equal length.
+        lab.world.run_for(15s);
+        arrived = 0;
+        for (int round = 0; round < 100; ++round) {
+            publish_everywhere();
+        }
+        lab.world.run_for(1s);
+        BOOST_TEST(arrived == 1600U);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
