@@ -36,7 +36,7 @@ class Scope:
 
 # The other end-to-end tests have time limits that need an optimized build.
 UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^lint/(mistakes|char|package|service)"
-                          "|^peers/(config|arguments)")
+                          "|^tools/resp/(config|arguments)")
 RUNTIME = Scope("phoenix_tests_net phoenix_tests_codec", "^(net|codec)/")
 CODEC = Scope("phoenix_tests_codec", "^codec/")
 SIMULATION = Scope("phoenix_sim", "^simulation/(streams|files|stop|repair|raft|causal|tiers|relay_tls)$")
@@ -90,7 +90,7 @@ class Job:
                  "--no-tests=error", "--tests-regex", scope.tests)
 
     def compare_peers(self, other=None):
-        self.run("two_builds_agree", sys.executable, "-B", "tests/peers/two_builds_agree.py", RELEASE / PEER,
+        self.run("two_builds_agree", sys.executable, "-B", "tests/tools/resp/two_builds_agree.py", RELEASE / PEER,
                  other or self.build / PEER)
 
 

@@ -11,7 +11,9 @@ foreach folder : get_option('test_folders')
   endif
 endforeach
 if get_option('examples')
+  subdir('examples')
+  subdir('tools/admin')
+  subdir('tools/deploy')
   subdir('simulation')
 endif
 subdir('lint')
-subdir('peers')

@@ -1,4 +1,4 @@
-// The decoders accept the frames of all releases. tests/peers/baseline.py records these frames, and checks their meaning.
+// The decoders accept the frames of all releases. tests/tools/resp/baseline.py records these frames, and checks their meaning.
 #include <phoenix/codec/detail/recording.hpp>
 
 #include "read_again.hpp"

@@ -1,4 +1,4 @@
-// The verdict in situations that are hard to hold still on real peers. tests/peers/verdict.py has the others.
+// The verdict in situations that are hard to hold still on real peers. tests/tools/admin/verdict.py has the others.
 #include "node/health_rules.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,4 +1,4 @@
-// Log records as JSON lines. tests/peers/operation.py reads such lines with an independent parser.
+// Log records as JSON lines. tests/tools/resp/operation.py reads such lines with an independent parser.
 #include <phoenix/replication/telemetry.hpp>
 
 #include <boost/test/unit_test.hpp>

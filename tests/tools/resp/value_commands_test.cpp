@@ -1,4 +1,4 @@
-// Tests the commands that combine, sample, copy and slice values, where tests/peers/replies.py cannot compare them with
+// Tests the commands that combine, sample, copy and slice values, where tests/tools/resp/replies.py cannot compare them with
 // Redis: large values, random choices, limits, and concurrent writes.
 #include "command_bench.hpp"
 #include <resp/commands/decimal.hpp>

@@ -1,0 +1,23 @@
+phoenix_command_test(examples/presence_example "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/presence_example.py" "$<TARGET_FILE:example_presence>")
+phoenix_command_test(examples/agent_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_example.py"
+  "$<TARGET_FILE:example_agent>")
+phoenix_command_test(examples/session_store_example "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/session_store_example.py" "$<TARGET_FILE:example_session-store>")
+phoenix_command_test(examples/quoted_examples "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/quoted_examples.py" "$<TARGET_FILE:example_hits>")
+phoenix_command_test(examples/optional_parts "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/optional_parts.py"
+  "$<TARGET_FILE:phoenix-peer>" "$<TARGET_FILE:example_hits>")
+set_tests_properties(examples/optional_parts PROPERTIES SKIP_RETURN_CODE 77)
+phoenix_command_test(examples/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
+  "$<TARGET_FILE:example_tls-echo>")
+set_tests_properties(examples/tls_example PROPERTIES SKIP_RETURN_CODE 77)
+# The tests of examples/python fail if a Python module is missing. They are never skipped.
+foreach(judge IN ITEMS python_peer python_keys)
+  phoenix_command_test(examples/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
+    "$<TARGET_FILE:phoenix-peer>" --short)
+endforeach()
+if(TARGET example_gateway)
+  phoenix_command_test(examples/gateway_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/gateway_example.py"
+    "$<TARGET_FILE:example_gateway>")
+endif()

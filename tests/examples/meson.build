@@ -1,0 +1,14 @@
+foreach judge : ['python_peer', 'python_keys']
+  test('examples/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
+    suite: 'peers', depends: [python_schema, example_programs['hello-clients'], example_programs['hits']])
+endforeach
+test('examples/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
+  timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
+    example_programs['custom-state'], example_programs['echo']])
+test('examples/optional_parts', python, args: ['-B', files('optional_parts.py'), phoenix_peer, example_programs['hits']],
+  suite: 'peers')
+test('examples/session_store_example', python,
+  args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
+if 'gateway' in example_programs
+  test('examples/gateway_example', python, args: ['-B', files('gateway_example.py'), example_programs['gateway']], timeout: 300, suite: 'peers')
+endif

@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+"""The programs refuse malformed numbers, and take texts literally. The peer's help begins with the common flags.
+
+  arguments.py PHOENIX_PEER
+
+phoenix-bench and phoenix-admin must be in the same build or installation.
+"""
+
+import re
+import subprocess
+
+import search_path  # noqa: F401
+import judge
+from judge import expect
+from peers.processes import Cluster
+
+MALFORMED = ("2,3", "010", "0x10", "-1", "+4", " 4", "4 ", "4x", "1_0", "1'0", "[4]", '"4"', "nan", "inf", "1e999", "true",
+             "", "{}", "18446744073709551620")
+# Redis read these as no limit (issue 15719, pull request 6520), or as 1024 bytes (pull request 15390).
+MALFORMED_SIZES = ("gb", "1234.56", "18014398509481985kib", "1,5GiB", "1.5GiB", "1GiBs", "1iB")
+COMMON_FLAGS = ["--id", "--cluster", "--secret-file", "--listen", "--peer", "--resp", "--data", "--memory-max",
+                "--requirepass-file", "--metrics", "--bootstrap-expect", "--config"]
+
+
+def output_of(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
+
+
+def check_help(program):
+    groups = [(title, re.findall(r"^ {1,10}(?:-\w, *)?(--[\w-]+)", body, re.M))
+              for title, body in re.findall(r"^(\w[\w ]*):\n((?:(?: .*)?\n)+)", output_of(program, "--help"), re.M)]
+    expect(groups[:1] == [("Common", COMMON_FLAGS)], f"expected --help to begin with {COMMON_FLAGS}, found {groups[:1]}")
+    for title, flags in groups:
+        expect(title != "Other", f"expected a group in help.cpp for {flags}")
+        expect(len(flags) <= len(COMMON_FLAGS), f"expected a short group, found {title}: {flags}")
+
+
+def check(given, _):
+    check_help(given.program)
+    wrong = []
+
+    def run(words, *command):
+        output = output_of(*command)
+        if words not in output:
+            wrong.append(f"{command[0].name} {command[-2:]}: expected {words!r}, found {output!r}")
+
+    with Cluster(given.program) as cluster:
+        peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
+        bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
+        subcommands = [(admin, name) for name in ("backup", "diff", "frames", "journal", "raft", "verify")]
+        for command in ((admin,), *subcommands):
+            run("phoenix-admin ", *command, "--version")
+        run("subcommand is required", admin)
+        for _, name in subcommands:
+            run(name, admin, "bogus")
+        for command in ((given.program,), (bench,), *subcommands):
+            if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(*command, "--help")):
+                wrong.append(f"{command}: expected bind_number() for {lax}")
+        for command, flags in ((peer, ("--member", "--cpu", "--memory-max", "--client-backlog-bytes", "--tls-reload-interval")),
+                               ((bench,), ("--time", "--rate")),
+                               ((admin, "frames", "file"), ("--peer",))):
+            for flag in flags:
+                for text in MALFORMED:
+                    run(f"{flag}: expected", *command, flag, text)
+        for text in MALFORMED_SIZES:
+            run("--memory-max: expected", *peer, "--memory-max", text)
+        for text, size in (("2k", 2000), ("2 KB", 2000), ("2Ki", 2048), ("3mib", 3 << 20), ("7B", 7)):
+            run(f"found {size}\n", *peer, "--memory-max", text)
+        run("from 0 to 65535", bench, "--port", "65536")
+        run("the options are valid", *peer, "--member", "2", "1", "--member=3", "--strict-nx=false")
+        run("--strict-nx: ", *peer, "--strict-nx=0x1")
+        run("--data: expected", *peer, "--data=", "--strict-nx")
+        run("Argument 8 was not expected", *peer, "[a]")
+        for text in ("[127.0.0.1:1,127.0.0.1:2]", "[]", "[[aa]]", "{}", "%%", '"127.0.0.1:1"', "a="):
+            run(f"found {text}: ", *peer, "--listen", text)
+            run(f"found none at {text}\n", *peer, "--requirepass-file", text)
+        run("[[aa]]", admin, "journal", "[[aa]]")
+        run("[a,b]", bench, "report", "[a,b]", cluster.folder / "report.html")
+    expect(not wrong, "\n".join(wrong))
+
+
+if __name__ == "__main__":
+    judge.run(check, __doc__, 1, 1)

@@ -1,0 +1,75 @@
+"""The measurements of memory in endurance.py.
+
+The Raft log is in memory. It grows to 100,000 entries, and is then replaced by a snapshot. A modest load needs most of
+an hour for that, so the log would look like a leak. Each measurement therefore writes consensus keys until the peer has
+just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
+The leader uses about 0.8 MiB more than a follower, so only samples of equal roles are compared.
+"""
+
+import itertools
+import re
+import time
+from collections import namedtuple
+
+import search_path  # noqa: F401
+from endurance_cluster import until
+from judge import expect, say
+from raft_group import send_concurrently
+
+BURST = 1000
+MIB = 1 << 20
+# A later figure may exceed the early one by this much. The resident size also depends on fragmentation.
+USED_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB
+
+Sample = namedtuple("Sample", "process minute used resident is_leader")
+
+
+def snapshot_index(peer):
+    return float(re.search(r'^phoenix_raft_index\{group="keys",stage="snapshot"\} (\S+)$', peer.get("/metrics"), re.M)[1])
+
+
+def sample(peer, minute):
+    """Returns the lowest of a few readings, since buffers come and go."""
+    readings = [time.sleep(0.5) or (peer.info("memory")["used_memory"], peer.memory_bytes()) for _ in range(6)]
+    used, resident = map(min, zip(*readings))
+    return Sample(peer.process, minute, used, resident, peer.is_leader())
+
+
+def measure(peers, minute):
+    """Returns a sample for each peer. Precondition: the load is paused."""
+    receivers = itertools.cycle(peers)
+
+    def write():
+        return send_concurrently(next(receivers), [("SET", "raft:burst", number) for number in range(BURST)])
+
+    before, samples = {peer: snapshot_index(peer) for peer in peers}, {}
+    for _ in range(600):
+        until(write, "a burst of consensus writes")
+        samples.update({peer: sample(peer, minute) for peer in peers if peer not in samples and snapshot_index(peer) > before[peer]})
+        if len(samples) == len(peers):
+            break
+    expect(len(samples) == len(peers), "expected each peer to replace its Raft log by a snapshot")
+    for peer in peers:
+        say(f"       memory of {peer.name}: {describe(samples[peer])}")
+    return samples
+
+
+def describe(found):
+    role = ", as leader" if found.is_leader else ""
+    return f"used {found.used / MIB:.1f} MiB and resident {found.resident / MIB:.1f} MiB at minute {found.minute:.0f}{role}"
+
+
+def expect_level(early, later):
+    """Compares each later sample with the peer's early one. If the peer is new, or has another role now, the largest early
+    sample of that role stands in for it."""
+    grown = []
+    for peer, after in sorted((item for late in later for item in late.items()), key=lambda item: item[0].number):
+        alike = {each: found for each, found in early.items() if found.is_leader == after.is_leader}
+        expect(alike, "expected a leader and a follower in the early measurement")
+        before = alike.get(peer) or max(alike.values(), key=lambda each: each.used)
+        relation = ("the same process" if after.process is before.process else "restarted" if peer in alike else
+                    "in another role" if peer in early else "a newcomer")
+        say(f"memory of {peer.name} ({relation}): {describe(before)}; {describe(after)}")
+        if after.used > before.used + USED_SLACK or after.resident > before.resident + RESIDENT_SLACK:
+            grown.append(f"{peer.name} (minute {after.minute:.0f})")
+    expect(not grown, f"expected level memory, but it has grown at {', '.join(grown)}")

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""Peers join a Raft-managed member list through one address, move, are removed, return and leave.
+
+  members.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
+
+Three peers have a disk, and one has none. Each is told only the address of the peer that was started before it. A killed
+peer blocks the forgetting of a deleted key until it is removed. It then returns at another address, with a write that
+no other peer has. A second cluster checks WAIT, presence and LEAVE while peers are cut off or dead.
+"""
+
+import time
+
+import search_path  # noqa: F401
+import judge
+from judge import expect
+from peers.processes import HOST, Cluster, free_ports, within
+from peers.resp import ReplyError, encode
+from raft_group import ask, until_served
+
+
+def list_of(peer):
+    with peer.client() as client:
+        client("HELLO", 3)
+        return client("PHOENIX.MEMBERS", "LIST")
+
+
+def until(done, what):
+    within(30, lambda: done() or time.sleep(0.02), what)
+
+
+def until_listed(peers):
+    """Waits until the list of each peer has exactly these peers, and each knows that the others use the same list."""
+    def is_complete(peer):
+        found = list_of(peer)
+        return found["members"] == [f"node={each.number} address={HOST}:{each.listen} can_vote={int(each.has_disk)} "
+                                    f"list={found['number']}" for each in peers]
+
+    until(lambda: all(map(is_complete, peers)), f"all lists to consist of peers {[peer.number for peer in peers]}")
+
+
+def expect_error(peer, words, *command):
+    try:
+        found = ask(peer, *command)
+    except ReplyError as error:
+        found = str(error)
+    expect(words in str(found), f"expected {command} to fail with '{words}', found {found}")
+
+
+def start(cluster, number, through, has_disk=True):
+    disk = ("--data", cluster.folder / f"data{number}", "--durability", "disk") if has_disk else ()
+    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--raft-members", *disk))
+    peer.has_disk = has_disk
+    return peer.start().ready()
+
+
+def one_round(cluster):
+    one = start(cluster, 1, None)
+    ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
+    ask(one, "SET", "deleted", "tea")
+    two = start(cluster, 2, one, has_disk=False)
+    three = start(cluster, 3, two)
+    four = start(cluster, 4, three)
+    expect(ask(four, "EXISTS", "deleted") == 1, "expected a newcomer to have all keys as soon as it answers")
+    until_listed([one, two, three, four])
+    until(lambda: list_of(four)["voters"] == [1, 3, 4], "the peers with disks to become voters")
+    expect_error(three, "already has member list", "PHOENIX.MEMBERS", "BOOTSTRAP")
+    expect_error(two, "is running", "PHOENIX.MEMBERS", "REMOVE", 4)
+    expect_error(two, "expected PHOENIX.MEMBERS LIST", "PHOENIX.MEMBERS", "REMOVE")
+
+    for other in (1, 2, 3):
+        ask(four, "PHOENIX.LINK", "DOWN", other)
+    ask(four, "SET", "unsent", "tea")
+    four.kill()
+    ask(two, "DEL", "deleted")
+    until(lambda: list_of(two)["blocked_by"] == 4 and list_of(two)["pinned_bytes"] > 0, "peer 4 to block forgetting")
+    ask(two, "PHOENIX.MEMBERS", "REMOVE", 4)
+    until(lambda: list_of(two)["pinned_bytes"] == 0, "the deleted key to be forgotten")
+
+    four = start(cluster, 4, two)
+    until_listed([one, two, three, four])
+    for peer in (two, four):
+        until(lambda: until_served(peer, "EXISTS", "unsent") == 1, f"the write of the removed peer to reach {peer.name}")
+        expect(until_served(peer, "EXISTS", "deleted") == 0, f"expected the deleted key not to return at {peer.name}")
+
+    ask(one, "SET", "last", "tea")
+    ask(one, "PHOENIX.MEMBERS", "LEAVE")
+    expect_error(one, "LOADING this peer is not in the member list", "SET", "late", "tea")
+    expect(one.stop() == 0, "expected a peer that has left to stop without an error")
+    until_listed([two, three, four])
+    until(lambda: ask(three, "EXISTS", "last") == 1, "the last write of the peer that has left")
+
+
+def check_wait_after_writes_without_effect(one, two, three):
+    """A client repeats writes at peer 1 that peer 2 has made already. Peer 3 is cut off, and so must not count."""
+    with one.client() as client:
+        client.pipeline([("SET", "gone", 1), ("SET", "kept", 1, "EX", 1000), ("SADD", "set", "a", "b"),
+                         ("HSET", "hash", "a", 1, "b", 2)])
+        expect(client("WAIT", 2, 10_000) == 2, "expected both other peers to receive the keys")
+    for other in (1, 2):
+        ask(three, "PHOENIX.LINK", "DOWN", other)
+    with two.client() as client:
+        client.pipeline([("DEL", "gone"), ("SET", "new", 1), ("PERSIST", "kept"), ("SREM", "set", "a"), ("HDEL", "hash", "a")])
+        expect(client("WAIT", 1, 10_000) == 1, "expected peer 1 to receive the writes")
+    for command in ("DEL gone", "UNLINK gone", "GETDEL gone", "GETEX gone", "GETEX kept PERSIST", "PERSIST kept",
+                    "EXPIRE gone 0", "SETNX new 1", "SET new 1 NX", "SET gone 1 XX", "SREM set a", "HDEL hash a"):
+        with one.client() as client:
+            client(*command.split())
+            found = [client("WAIT", 1, 10_000), client("WAIT", 2, 1)]
+            expect(found == [1, 1], f"expected only peer 2 to count for WAIT after {command}, found {found}")
+    with one.client() as client:
+        client("DEL", "gone")
+        found = client("WAITAOF", 1, 1, 10_000)
+        expect(found == [1, 1], f"expected only peer 2 to count for WAITAOF, found {found}")
+    for other in (1, 2):
+        ask(three, "PHOENIX.LINK", "UP", other)
+
+
+def check_leave_of_a_voter(one, two, three):
+    ask(one, "PHOENIX.RAFT", "BOOTSTRAP")
+    expect_error(one, "after PHOENIX.RAFT ADD", "PHOENIX.MEMBERS", "LEAVE")
+    until_served(one, "PHOENIX.RAFT", "ADD", 2)
+    until(lambda: ask(three, "EXISTS", "new") == 1 and "unknown" not in str(list_of(one)), "peer 3 to be linked again")
+    until_served(one, "PHOENIX.RAFT", "ADD", 3)
+    expect_error(three, "Run PHOENIX.RAFT REMOVE 3 first", "PHOENIX.MEMBERS", "LEAVE")
+    ask(three, "PHOENIX.RAFT", "REMOVE", 3)
+    ask(three, "PHOENIX.MEMBERS", "LEAVE")
+
+
+def check_dead_peers(one, two, three):
+    two.kill()
+    three.kill()
+    until(lambda: ask(one, "WAIT", 2, 1) == 0, "dead peers not to count for a client that has not written")
+    with one.client() as client:
+        client("PHOENIX.PRESENCE", "JOIN", "room", "ann", "here")
+        client.socket.sendall(encode(["PHOENIX.MEMBERS", "REMOVE", 2]))  # waits for 10 s, since there is no majority
+    within(5, lambda: ask(one, "PHOENIX.PRESENCE", "COUNT", "room") == 0 or time.sleep(0.02),
+           "the entry of a client to go away before its command ends")
+
+
+def faults_round(cluster):
+    one = start(cluster, 1, None)
+    ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
+    peers = [one, start(cluster, 2, one), start(cluster, 3, one)]
+    until_listed(peers)
+    until(lambda: list_of(one)["voters"] == [1, 2, 3], "all peers to become voters")
+    check_wait_after_writes_without_effect(*peers)
+    check_leave_of_a_voter(*peers)
+    check_dead_peers(*peers)
+
+
+def main(given, _):
+    for _ in range(given.rounds):
+        for check in (one_round, faults_round):
+            with Cluster(given.program) as cluster:
+                check(cluster)
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, rounds=10, short_rounds=1)
