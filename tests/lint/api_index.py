@@ -15,7 +15,6 @@ HEADING = """## All headers and names
 
 `scripts/format` generates this index. The members of a class are documented in its header, and in the HTML reference.
 """
-SUPPORTED = re.compile(r"\w+/include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
 FOR_USERS = re.compile(r"docs/guides/|docs/tutorial|examples/|tests/guides/|README")
 UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\.\./(net|codec|crdt|replication)/src/")
 NAMESPACE = re.compile(r"(inline )?namespace ([\w:]+) \{$")
@@ -47,7 +46,7 @@ def names_in(header):
 
 def index(root, files):
     text = f"{HEADING}\n| header | purpose | names |\n| --- | --- | --- |\n"
-    for name, path in sorted((match[1], path) for path in files if (match := SUPPORTED.fullmatch(path))):
+    for name, path in sorted((match[1], path) for path in files if (match := tree.SUPPORTED.fullmatch(path))):
         header = tree.read(root, path)
         purpose = re.sub(r"[\w:]+<\w+>", r"`\g<0>`", purpose_of(header))
         text += f"| [`{name}`](../../{path}) | {purpose} | {', '.join(f'`{each}`' for each in names_in(header))} |\n"

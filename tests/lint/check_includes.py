@@ -4,7 +4,8 @@ A library has its public headers in include/, as <phoenix/...>, and its private 
 build shows src/ only to the library itself and to the tests. This law adds what a compiler cannot know:
 
 - net, crdt and codec do not include each other, and a folder of replication/src includes only those below it.
-- Public headers include no private ones. Examples include no header of a detail/ folder.
+- Public headers include no private ones. Examples include only supported headers: none of a detail/
+  folder, of the tools or of the tests, and not unstable.hpp.
 - Only the drivers include liburing and Asio.
 - There are no cycles.
 """
@@ -66,7 +67,7 @@ def resolve(path, kind, name, known):
     if name.startswith("phoenix/"):
         return f"common/include/{name}" if name.count("/") == 1 else f"{name.split('/')[1]}/include/{name}"
     if kind == "<":
-        return None
+        return f"tools/{name}" if f"tools/{name}" in known else None
     here = path.split("/")[0]
     choices = [f"{here}/src/{name}"] if here in tree.FLOORS else [
         posixpath.normpath(posixpath.join(posixpath.dirname(path), name)),
@@ -77,7 +78,7 @@ def resolve(path, kind, name, known):
 def complaint(path, target):
     """Returns an error message if `path` must not include the project's file `target`, or None."""
     here, there = path.split("/")[0], target.split("/")[0]
-    if here == "examples" and there in tree.FLOORS and ("/detail/" in target or "/src/" in target):
+    if here == "examples" and there != here and not tree.SUPPORTED.fullmatch(target):
         return "examples may include only supported headers"
     if here in GROUND and there not in (here, "common"):
         return f"{here} includes only itself and <phoenix/config.hpp>"

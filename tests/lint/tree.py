@@ -19,6 +19,7 @@ CODE = (".hpp", ".cpp", ".h", ".c")
 FIXTURES = "tests/lint/fixtures/"
 GENERATED = "phoenix/codec/detail/generated/"
 FLOORS = ("net", "codec", "crdt", "replication") # the four folders that are compiled as libraries
+SUPPORTED = re.compile(r"\w+/include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
 
 
 @dataclass(frozen=True, order=True)
