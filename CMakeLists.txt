@@ -1,5 +1,8 @@
 cmake_minimum_required(VERSION 3.25)
-project(phoenix VERSION 1.0.0 LANGUAGES C CXX
+file(STRINGS common/include/phoenix/config.hpp version REGEX "^#define PHOENIX_VERSION_(MAJOR|MINOR|PATCH) ")
+string(REGEX MATCHALL "[0-9]+" version "${version}")
+list(JOIN version . version)
+project(phoenix VERSION ${version} LANGUAGES C CXX
   DESCRIPTION "Typed state that stays consistent across many machines")
 
 include(CMakeDependentOption)

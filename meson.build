@@ -1,6 +1,8 @@
 # Builds the same libraries, examples and tools as CMakeLists.txt, and most of its tests, from the same sources.txt files.
 project('phoenix', 'c', 'cpp',
-  version: '1.0.0', license: 'Apache-2.0', meson_version: '>=1.0',
+  version: run_command('sed', '-n', 's/^#define PHOENIX_VERSION_STRING //p', files('common/include/phoenix/config.hpp'),
+    check: true).stdout().strip('"\n'),
+  license: 'Apache-2.0', meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'buildtype=debugoptimized', 'warning_level=2', 'default_library=static'])
 
 fs = import('fs')

@@ -44,6 +44,8 @@ if(PHOENIX_NET_ONLY)
   set(PHOENIX_FOLDERS net)
 endif()
 
+# The project's version comes from the numbers in this header. Meson reads its string.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/common/include/phoenix/config.hpp")
 file(STRINGS "${PROJECT_SOURCE_DIR}/common/include/phoenix/config.hpp" version REGEX "PHOENIX_VERSION_STRING")
 if(NOT version MATCHES "\"${PROJECT_VERSION}\"")
   message(FATAL_ERROR "expected the version ${PROJECT_VERSION} in config.hpp, found: ${version}")
