@@ -14,7 +14,7 @@ import phoenix_generated as schema
 
 schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmetic can round to a float.
 
-WIRE_VERSION = 13
+WIRE_VERSION = 14
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
