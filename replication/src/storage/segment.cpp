@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t format = 7;
+constexpr std::uint32_t format = 8;
 constexpr std::size_t alignment = 8;
 
 /// The last bytes of a segment's first record. None of them is zero, whereas a new file contains only zeros.

@@ -6,8 +6,8 @@
 
 #include "../../net/test_authority.hpp"
 #include "command_bench.hpp"
-#include <resp/acl/client_source.hpp>
-#include <resp/acl/login_throttle.hpp>
+#include <resp/login/client_source.hpp>
+#include <resp/login/login_throttle.hpp>
 #include <resp/protocol/client_stream.hpp>
 #include <resp/server/client_ports.hpp>
 

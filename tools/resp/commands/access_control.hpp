@@ -10,8 +10,8 @@
 
 #include <phoenix/net/time.hpp>
 
-#include <resp/acl/client_source.hpp>
-#include <resp/acl/login_throttle.hpp>
+#include <resp/login/client_source.hpp>
+#include <resp/login/login_throttle.hpp>
 
 #include <array>
 #include <cstdint>

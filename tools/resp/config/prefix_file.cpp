@@ -4,26 +4,40 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <stdexcept>
 
 namespace resp {
 
+namespace {
+
+/// A start that was refused, as for a wrong backup, leaves the record but no data.
+[[nodiscard]] bool has_node_data(const std::string& directory) {
+    return std::ranges::any_of(std::filesystem::directory_iterator(directory), [](const auto& each) {
+        const std::string name = each.path().filename().string();
+        return name == "raft" || name.starts_with("segment-") || name.starts_with("snapshot-");
+    });
+}
+
+} // namespace
+
 phoenix::net::task<> expect_same_prefixes(std::string directory, std::string flags) {
     namespace net = phoenix::net;
     const std::string path = directory + "/prefixes";
-    if (std::filesystem::exists(path)) {
+    if (has_node_data(directory)) {
         std::ifstream record(path);
         std::string recorded;
         if (!std::getline(record, recorded)) {
-            throw std::runtime_error("--data: cannot read " + path);
+            throw std::runtime_error("--data: expected the prefixes of the directory in " + path +
+                                     ", but cannot read that file");
         }
         if (recorded != flags) {
             throw std::runtime_error(
                 fmt::format("--data: expected {}, with which the directory was written, found {}. These "
-                            "flags are fixed when "
-                            "a cluster is founded: to change them, copy the keys to a new cluster",
+                            "flags are fixed when a cluster is founded: to change them, copy the keys to a "
+                            "new cluster. If this peer has never joined one, empty the directory",
                             recorded, flags));
         }
         co_return;

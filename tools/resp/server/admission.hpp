@@ -11,7 +11,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
-#include <resp/acl/login_throttle.hpp>
+#include <resp/login/login_throttle.hpp>
 #include <resp/protocol/client_stream.hpp>
 #include <resp/server/server.hpp>
 #include <resp/server/waiting_room.hpp>

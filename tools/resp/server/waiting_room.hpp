@@ -9,7 +9,7 @@
 
 #include <phoenix/net/time.hpp>
 
-#include <resp/acl/client_source.hpp>
+#include <resp/login/client_source.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -40,7 +40,7 @@ struct kv_value {
 class kv_machine : public kv_store<kv_value> {
 public:
     explicit kv_machine(std::size_t history_bytes = 4UL * 1024 * 1024)
-        : kv_store("raft::kv, version 2"), feed_(*this, history_bytes) {}
+        : kv_store("raft::kv, version 3"), feed_(*this, history_bytes) {}
 
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
     void validate(std::span<const std::byte> data) const override;

@@ -11,7 +11,7 @@
 
 #include <phoenix/net/time.hpp>
 
-#include <resp/acl/client_source.hpp>
+#include <resp/login/client_source.hpp>
 
 #include <chrono>
 #include <cstddef>

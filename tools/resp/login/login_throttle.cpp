@@ -1,4 +1,4 @@
-#include <resp/acl/login_throttle.hpp>
+#include <resp/login/login_throttle.hpp>
 
 #include <algorithm>
 

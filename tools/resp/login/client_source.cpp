@@ -1,4 +1,4 @@
-#include <resp/acl/client_source.hpp>
+#include <resp/login/client_source.hpp>
 
 #include <cstring>
 #include <optional>
