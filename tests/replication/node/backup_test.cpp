@@ -412,6 +412,56 @@ BOOST_AUTO_TEST_CASE(a_backup_of_five_nodes_under_load_is_restored_into_three_th
     BOOST_TEST(std::ranges::all_of(lab.refusals, [](const auto& each) { return each.second.empty(); }));
 }
 
+BOOST_AUTO_TEST_CASE(without_disks_no_node_serves_before_all_linked_copies_are_loaded) {
+    const auto forgo_groups = [](backup_lab& lab) {
+        for (test_node& each : lab.nodes()) {
+            each.options.bootstrap_expect = 0;
+        }
+    };
+    lab_layout next;
+    {
+        backup_lab lost;
+        forgo_groups(lost);
+        lost.start();
+        for (int number = 0; number < 200; ++number) {
+            lost[1]->open<page_map>("book" + std::to_string(number)).update([](auto pages) {
+                pages.put(0, backup_lab::page(0));
+            });
+        }
+        static_cast<void>(lost.save());
+        next = lost.successor();
+    }
+    backup_lab lab(next);
+    forgo_groups(lab);
+    for (test_node& each : lab.nodes()) {
+        each.options.directory.clear();
+    }
+    lab.await([&] { return lab[3].is_running() && lab[3]->status().objects > 0; });
+    lab.restart(lab[2]);
+    // Node 1 has loaded the backup. If it dies now, the others must not be left with a part.
+    lab.await([&] { return !lab[1]->is_loading(); });
+    BOOST_TEST(lab[3]->status().objects == 200U);
+    lab.restart(lab[1]);
+    lab.settle();
+    for (test_node& each : lab.nodes()) {
+        BOOST_TEST(each->status().objects == 200U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_from_the_future_is_refused) {
+    lab_layout next;
+    {
+        backup_lab lost({.delay = 10min});
+        lost.start();
+        lost.fill();
+        static_cast<void>(lost.save());
+        next = lost.successor(1);
+    }
+    next.delay = {};
+    backup_lab lab(next);
+    BOOST_TEST(has_all(lab.refusal_of(1), {"writes from the future", "clock"}));
+}
+
 BOOST_AUTO_TEST_CASE(a_cluster_of_any_size_gets_the_data) {
     lab_layout next = filled_backup();
     for (const std::size_t count : {1U, 2U, 4U}) {

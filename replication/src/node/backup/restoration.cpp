@@ -157,9 +157,17 @@ void restoration::expect_fitting_backup() const {
             throw_error(errc::schema_mismatch, why);
         }
     }
+    const object_store& objects = node_.ordinary.objects();
     for (const auto& [id, saved] : index_.shards) {
+        // Other nodes would refuse these timestamps, so their own writes would lose against the saved ones.
+        if (!objects.timestamps().accepts(saved.summary.latest, objects.wall_time())) {
+            throw_error(errc::invalid_options,
+                        fmt::format("restoring {}: it has writes from the future. Correct this machine's "
+                                    "clock, or wait until their time has come",
+                                    path_));
+        }
         for (const std::uint64_t type : saved.summary.types) {
-            if (node_.ordinary.objects().types().find(type) == nullptr) {
+            if (objects.types().find(type) == nullptr) {
                 const std::map<std::uint64_t, std::string>& names = index_.formats.type_names;
                 throw_error(errc::unknown_type,
                             fmt::format("restoring {}: it has objects of the type {}, which this program has "
@@ -282,7 +290,7 @@ net::task<> restoration::load(shard_id id) {
     const change_signal::condition may_go_on = [&] {
         copy = find_unloaded(id);
         copy = copy != nullptr && copy->self() == self ? copy : nullptr;
-        return copy == nullptr || has_room_for_batch(*copy);
+        return copy == nullptr || (has_room_for_batch(*copy) && !copy->is_disk_behind());
     };
     const backup_index::shard& saved = index_.shards.at(id);
     // Later writes must win over the saved ones, even if the clocks of the new cluster are behind.
@@ -320,7 +328,7 @@ std::optional<raft::saved_group> restoration::find_group(const std::string& name
     const std::uint64_t now = std::max(node_.ordinary.objects().wall_time(), position.cluster_time);
     return raft::saved_group{position.last, position.time,
                              std::chrono::microseconds(now - position.cluster_time),
-                             std::make_unique<section_reader>(file_, saved->second.records)};
+                             std::make_unique<section_reader>(file_, saved->second.records), !is_pending()};
 }
 
 // --- Completion.
@@ -369,7 +377,10 @@ net::task<> restoration::until_told() {
 }
 
 std::string restoration::find_closed() const {
-    if (!node_.ordinary.progress().has_opened()) {
+    // Without disks, a node that is told of the completion must not be left as the only copy before it has the data.
+    const ack_exchange& ordinary = node_.ordinary.progress();
+    if (!ordinary.has_opened() ||
+        !std::ranges::all_of(ordinary.links(), [](const auto& each) { return each.second.has_loaded; })) {
         return "the ordinary objects";
     }
     std::string_view checked;

@@ -158,7 +158,7 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
     };
     if (first.has_quorum(is_damaged)) {
         return "the group's data may be in the initial members' files damaged-*. To give it up, remove "
-               "these files and start the nodes again. Restore a backup afterwards";
+               "these files and start the nodes again";
     }
     return {};
 }

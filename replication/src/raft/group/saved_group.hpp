@@ -24,6 +24,8 @@ struct saved_group {
     std::chrono::microseconds age;
     /// The records of its snapshot, except the first (snapshot_stream.hpp).
     std::unique_ptr<record_source> records;
+    /// True if the cluster has served since it was restored, so that this state may have been changed.
+    bool is_outdated = false;
 };
 
 /// Returns nothing if there is no saved group with this name.

@@ -320,7 +320,7 @@ net::task<> snapshot_store::found() {
         throw_error(
             errc::invalid_request,
             fmt::format("bootstrapping group {}: its data may be in the files {}/damaged-*. To give it "
-                        "up, remove these files and start this node again. Restore a backup afterwards",
+                        "up, remove these files and start this node again",
                         group_.name(), context.options.directory));
     }
     saved_state first;
@@ -330,6 +330,12 @@ net::task<> snapshot_store::found() {
         throw_error(errc::unavailable, "bootstrapping group " + group_.name() + ": this node is stopping");
     }
     if (std::optional<saved_group> saved = context.saved(group_.name())) {
+        if (saved->is_outdated) {
+            throw_error(errc::invalid_request,
+                        fmt::format("bootstrapping group {}: the cluster has served since it was restored. "
+                                    "Start this node again without node_options::restore_from",
+                                    group_.name()));
+        }
         permit.reset();
         net::task<> starting = start_from(*std::move(saved), first.snapshot.members);
         co_await std::move(starting);
