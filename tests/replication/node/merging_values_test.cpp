@@ -5,7 +5,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../crdt/lattices.hpp"
-#include "../persistence/whole_files.hpp"
+#include "../shard/persistence/whole_files.hpp"
 #include "typed_pair.hpp"
 
 #include <boost/test/unit_test.hpp>

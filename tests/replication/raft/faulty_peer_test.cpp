@@ -4,7 +4,7 @@
 #include <phoenix/replication/backup.hpp>
 
 #include "../from_environment.hpp"
-#include "../persistence/whole_files.hpp"
+#include "../shard/persistence/whole_files.hpp"
 #include "../telemetry/scrape.hpp"
 #include "group_lab.hpp"
 #include "raft/consensus/input_checks.hpp"

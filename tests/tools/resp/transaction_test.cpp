@@ -143,8 +143,8 @@ BOOST_AUTO_TEST_CASE(database_one_flushes_zero) {
     BOOST_TEST(run({"SET", "a", "1"}) == ok);
     for (const char* const database : {"1", "cache"}) {
         BOOST_TEST(run({"SELECT", database}).starts_with("-ERR"));
-        for (const std::string& reply : {run({"FLUSHDB"}), run({"GET", "a"}), run({"SCAN", "0"}),
-                                         run({"DEL", "raft:a"})}) {
+        for (const std::string& reply :
+             {run({"FLUSHDB"}), run({"GET", "a"}), run({"SCAN", "0"}), run({"DEL", "raft:a"})}) {
             BOOST_TEST(reply.starts_with("-ERR this connection's last SELECT was refused"));
         }
         BOOST_TEST(run({"PING"}) == "+PONG\r\n");

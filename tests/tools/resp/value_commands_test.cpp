@@ -116,8 +116,8 @@ BOOST_AUTO_TEST_CASE(a_copy_reaches_other_peers_with_its_counters_and_its_deadli
 
 BOOST_AUTO_TEST_CASE(writes_that_would_lose_concurrent_updates_are_refused_with_the_remedy) {
     bench run;
-    const std::vector<std::vector<std::string_view>> requests{
-        {"SET", "a", "2", "IFEQ", "1"}, {"DELEX", "a", "IFEQ", "1"}};
+    const std::vector<std::vector<std::string_view>> requests{{"SET", "a", "2", "IFEQ", "1"},
+                                                              {"DELEX", "a", "IFEQ", "1"}};
     for (const auto& each : requests) {
         BOOST_TEST(run(each).find("--consensus-prefix") != std::string::npos, each[0]);
     }
