@@ -6,7 +6,6 @@
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "keyspace/key_routing.hpp"
-#include "keyspace/key_scan.hpp"
 #include "keyspace/keyspace_machine.hpp"
 #include "keyspace/page_merger.hpp"
 #include "keyspace/request_actions.hpp"
@@ -334,36 +333,6 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
         co_await net::next_turn();
     }
     co_return result<key_page>::ok(std::move(page));
-}
-
-net::task<result<scan_page>> raw_keyspace::scan_raw(std::string prefix, std::uint64_t cursor,
-                                                    std::size_t limit, consistency_level wanted,
-                                                    net::nanoseconds timeout, request_options extras) {
-    constexpr std::uint64_t positions = detail::key_scan::positions;
-    const detail::shard_range shards = shards_to_list(space_.options(), prefix, limit, extras);
-    cursor = std::max(cursor, shards.first * positions);
-    std::uint64_t position = cursor % positions;
-    codec::keyspace_request request{.action = codec::keyspace_action::list,
-                                    .key = std::move(prefix),
-                                    .shard = static_cast<std::uint32_t>(cursor / positions)};
-    scan_page page;
-    while (request.shard < shards.end && page.keys.size() < limit) {
-        request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
-        const auto found = co_await run_request(space_, client_, request, wanted, timeout, extras);
-        if (!found) {
-            co_return listing_failure(space_.options(), request.shard, found);
-        }
-        auto part = crdt::decode<detail::key_scan::page>(found.value.value);
-        if (part.second < positions && (part.second <= position || part.first.empty())) {
-            co_return result<>::rejected(errc::protocol_violation,
-                                         "expected a page that advances the listing");
-        }
-        std::ranges::move(part.first, std::back_inserter(page.keys));
-        position = part.second < positions ? part.second : 0;
-        request.shard += position == 0 ? 1U : 0U;
-    }
-    page.next = request.shard < shards.end ? request.shard * positions + position : 0;
-    co_return result<scan_page>::ok(std::move(page));
 }
 
 // --- Barriers.

@@ -23,6 +23,10 @@ namespace {
 /// A shard gets these steps even if others have spent keyspace_state::listing_steps, so that they cannot starve it.
 constexpr std::size_t listing_steps_min = 64;
 
+/// The limits for a shard's page of a listing.
+constexpr std::uint64_t page_keys_max = 16'384;
+constexpr std::size_t page_bytes_max = 384UL * 1024;
+
 [[nodiscard]] codec::keyspace_reply moving_reply() {
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
@@ -204,12 +208,10 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
         }
         open.has_begun = true;
         open.source = data.self();
-        if (request.action == keyspace_action::list && request.target == 0) {
-            open.search = key_scan(request.key, crdt::decode<key_scan::query>(request.argument));
-        } else if (request.action == keyspace_action::list) {
+        if (request.action == keyspace_action::list) {
             auto [after, limit] = crdt::decode<key_listing::query>(request.argument);
-            open.search = key_listing(requested_type(shared_, request.target), request.key, std::move(after),
-                                      std::clamp<std::uint64_t>(limit, 1, page_keys_max), page_bytes_max);
+            open.listing = key_listing(requested_type(shared_, request.target), request.key, std::move(after),
+                                       std::clamp<std::uint64_t>(limit, 1, page_keys_max), page_bytes_max);
         } else if (!request.is_read()) {
             operation_effect effect = carry_out_timed(shared_, *shard_.copy(), request);
             open.has_own_delta = effect.has_own_delta;
@@ -305,17 +307,12 @@ codec::keyspace_reply request_server::count(open_request& open) {
 
 bool request_server::read(open_request& open, std::size_t& budget) {
     replication::detail::shard& data = shard_.copy()->data();
-    if (key_listing* const listing = std::get_if<key_listing>(&open.search)) {
-        const std::optional<key_listing::page> page = listing->advance(data.objects(), budget);
+    if (open.listing) {
+        const std::optional<key_listing::page> page = open.listing->advance(data.objects(), budget);
         if (!page) {
             return false;
         }
         open.value = crdt::encode(*page);
-    } else if (key_scan* const scan = std::get_if<key_scan>(&open.search)) {
-        if (!scan->advance(data.objects(), budget)) {
-            return false;
-        }
-        open.value = crdt::encode(scan->found());
     } else {
         if (!admit(open)) {
             return false;

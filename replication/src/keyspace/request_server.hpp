@@ -4,7 +4,6 @@
 
 #include <phoenix/net/event.hpp>
 
-#include "keyspace/key_scan.hpp"
 #include "keyspace/shard_replica.hpp"
 #include "shard/store/key_listing.hpp"
 
@@ -66,7 +65,7 @@ private:
         std::optional<write_mark> mark = {};
         batch_vector relied_on = {};
         read_tracker::poll poll = {};
-        std::variant<std::monostate, key_scan, key_listing> search = {};
+        std::optional<key_listing> listing = {};
         /// The result, and the text of the token for the reply.
         std::vector<std::byte> value = {};
         std::optional<std::string> token = {};

@@ -56,13 +56,6 @@ public:
 
 using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;
 
-/// One page of raw_keyspace::scan_raw().
-struct scan_page {
-    std::vector<std::string> keys = {};
-    /// The cursor of the next page; 0 after the last page.
-    std::uint64_t next = 0;
-};
-
 /// The input of an operation on the replica that carries it out.
 struct operation_call {
     /// The shard. An operation may use all keys that have the same tag as `key`.
@@ -150,13 +143,6 @@ public:
                                                        std::optional<std::string> after, std::size_t limit,
                                                        consistency_level wanted, net::nanoseconds timeout,
                                                        request_options extras);
-
-    /// Like keyspace::list(), but for the keys of all types, each key once, in no particular order. A page examines all
-    /// objects of the shards that it reaches, and so keeps no keys sorted. The first cursor is 0. Cursors ascend, are
-    /// valid on all nodes, and skip no key if they are rounded down.
-    [[nodiscard]] net::task<result<scan_page>> scan_raw(std::string prefix, std::uint64_t cursor,
-                                                        std::size_t limit, consistency_level wanted,
-                                                        net::nanoseconds timeout, request_options extras);
 
     /// Calls `callback` with the present state, which may be bottom, and then after changes and at the deadline.
     [[nodiscard]] subscription watch_raw(const object_type& type, std::string key, change_callback callback);
