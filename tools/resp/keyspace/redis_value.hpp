@@ -71,11 +71,6 @@ public:
 
     [[nodiscard]] bool exists() const noexcept { return written_ != nullptr || counted_ != nullptr; }
 
-    /// True if the value was never set, and has been counted below zero.
-    [[nodiscard]] bool is_only_decremented() const noexcept {
-        return written_ == nullptr && number().value_or(0) < 0;
-    }
-
     /// Returns the sum of the register and the counter, clamped to the range of std::int64_t. A missing register
     /// counts as 0. Returns nothing if the register is not an integer.
     [[nodiscard]] std::optional<std::int64_t> number() const noexcept;

@@ -216,9 +216,6 @@ public:
     void boolean(bool value);
     void null();
 
-    /// Writes the null that stands for a missing array, which differs from null() in version 2.
-    void null_array() { protocol_ < 3 ? head('*', -1) : null(); }
-
     void array(std::size_t elements) { head('*', static_cast<std::int64_t>(elements)); }
 
     /// Begins a message that the client has not asked for: an array in version 2.

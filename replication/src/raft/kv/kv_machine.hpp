@@ -50,15 +50,12 @@ public:
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
-    /// Returns the revision that a write at this index gets.
-    [[nodiscard]] log_index revision_at(log_index index) const noexcept {
-        return log_index(index.value + revision_offset_);
-    }
-
     using kv_store::revision;
 
     /// The revision of the whole state, and of the changes of the entry that is being applied.
-    [[nodiscard]] log_index revision() const noexcept { return revision_at(entry_index()); }
+    [[nodiscard]] log_index revision() const noexcept {
+        return log_index(entry_index().value + revision_offset_);
+    }
 
     /// Returns a copy of a key. `stored` is its record, or null if it is missing.
     [[nodiscard]] kv::item item_of(std::string_view key, const record* stored) const;
