@@ -103,7 +103,7 @@ def with_cmake(job, packages, standard, scope, flags=""):
 def with_meson(job, packages, standard):
     job.use_toolchain(packages)
     job.run("configuring", "meson", "setup", "--reconfigure", job.build, "--werror", "--buildtype=plain", "--unity=on",
-            "--unity-size=128", f"-Dcpp_std=c++{standard}", "-Dbenchmarks=false", "-Dlua=false", "-Dtest_folders=codec")
+            "--unity-size=128", f"-Dcpp_std=c++{standard}", "-Dbenchmarks=false", "-Dtest_folders=codec")
     job.run("compiling", "ninja", "-C", job.build, "-j", job.jobs, "-k0", PEER, "tests/codec/phoenix_tests_codec")
     job.run("testing", job.build / "tests/codec/phoenix_tests_codec")
     job.compare_peers()
