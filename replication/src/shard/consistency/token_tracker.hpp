@@ -48,7 +48,7 @@ public:
     void update() noexcept { ticked_.notify(); }
 
 private:
-    /// Raises `raft_below_` as far as the members agree with `seen`.
+    /// Raises `agreed_below_` as far as the members agree with `seen`.
     void raise_agreed(const batch_vector& seen);
     /// Describes the first part of `token` that this node lacks. Returns an empty text if it lacks nothing.
     [[nodiscard]] std::string find_missing(const causal_token& token) const;
