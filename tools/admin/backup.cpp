@@ -1,6 +1,7 @@
 // phoenix-admin backup, which works through PHOENIX.BACKUP, and phoenix-admin verify.
 #include <phoenix/replication/backup.hpp>
 
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
