@@ -357,6 +357,7 @@ BOOST_AUTO_TEST_CASE(a_backup_of_five_nodes_under_load_is_restored_into_three_th
             lost[5]->open<page_map>("book").update(
                 [number](auto pages) { pages.put(number, backup_lab::page(number)); });
         }
+        lost.world.run_for(1s);
         // The backup needs only majorities.
         lost.lose(5);
         for (node_id id = 1; id <= 4; ++id) {
@@ -413,15 +414,21 @@ BOOST_AUTO_TEST_CASE(a_backup_of_five_nodes_under_load_is_restored_into_three_th
 }
 
 BOOST_AUTO_TEST_CASE(without_disks_no_node_serves_before_all_linked_copies_are_loaded) {
-    const auto forgo_groups = [](backup_lab& lab) {
+    const auto keep_only_objects = [](backup_lab& lab) {
         for (test_node& each : lab.nodes()) {
             each.options.bootstrap_expect = 0;
+            each.declare = [](agents::schema& kinds) {
+                type_registry types;
+                types.add<page_map>();
+                kinds = agents::schema(types);
+            };
+            each.on_start = {};
         }
     };
     lab_layout next;
     {
         backup_lab lost;
-        forgo_groups(lost);
+        keep_only_objects(lost);
         lost.start();
         for (int number = 0; number < 200; ++number) {
             lost[1]->open<page_map>("book" + std::to_string(number)).update([](auto pages) {
@@ -432,7 +439,7 @@ BOOST_AUTO_TEST_CASE(without_disks_no_node_serves_before_all_linked_copies_are_l
         next = lost.successor();
     }
     backup_lab lab(next);
-    forgo_groups(lab);
+    keep_only_objects(lab);
     for (test_node& each : lab.nodes()) {
         each.options.directory.clear();
     }
