@@ -95,10 +95,10 @@ def add_plain_peer(cluster, number, listen, dials, *options):
     return peer
 
 
-def contents_of(peer):
-    """Returns the type, the value and the deadline of each key, as they appear in JSON."""
+def contents_of(peer, keys=ALL_KEYS):
+    """Returns the type, the value and the deadline of each key, as they appear in JSON. None stands for all keys."""
     with peer.client() as client:
-        found = read_keys(client, ALL_KEYS)
+        found = read_keys(client, keys or client("KEYS", "*"))
         lifetimes = client.pipeline(("TTL", key) for key in found)
     now = within(PATIENCE_SECONDS, lambda: int(scrape(peer).get("phoenix_cluster_time_seconds", 0)), "the cluster time")
     # The deadline is a day of the cluster time. EXPIRETIME would differ on a machine whose date precedes the release.
@@ -107,13 +107,13 @@ def contents_of(peer):
                                   for (key, (kind, value)), lifetime in zip(found.items(), lifetimes)}))
 
 
-def expect_contents(peer, expected):
+def expect_contents(peer, expected, keys=ALL_KEYS):
     problem = None
 
     def is_equal():
         nonlocal problem
         try:
-            found = contents_of(peer)
+            found = contents_of(peer, keys)
         except ReplyError as error:
             problem = error
             return False
@@ -399,8 +399,8 @@ def record_link(given, folder):
         # This value is sent in parts. Only its length matters afterwards.
         write(writer, [("SADD", "parts", "small", "x" * 1_100_000)])
         write(writer, [("SREM", "parts", "x" * 1_100_000)])
-        contents = contents_of(writer)
-        expect_contents(reader, contents)
+        contents = contents_of(writer, keys=None)
+        expect_contents(reader, contents, keys=None)
         stream = bytes(recorder.dialled)
     save(folder / "link.json", contents)
     (folder / "link.bin").write_bytes(stream)
@@ -425,7 +425,7 @@ def check_link(given, folder):
             with suppress(ConnectionError):
                 link.sendall(b"".join(frame for _, frame in frames))
             try:
-                expect_contents(peer, load(folder / "link.json"))
+                expect_contents(peer, load(folder / "link.json"), keys=None)
             except Failed as failure:
                 raise Failed(f"{failure}:\n{peer.log_text()}") from None
 

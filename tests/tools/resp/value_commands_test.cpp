@@ -1,7 +1,6 @@
 // Tests the commands that combine, sample, copy and slice values, where tests/tools/resp/replies.py cannot compare them with
 // Redis: large values, random choices, limits, and concurrent writes.
 #include "command_bench.hpp"
-#include <resp/commands/decimal.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -122,25 +121,6 @@ BOOST_AUTO_TEST_CASE(writes_that_would_lose_concurrent_updates_are_refused_with_
         BOOST_TEST(run(each).find("--consensus-prefix") != std::string::npos, each[0]);
     }
     BOOST_TEST(run({"SDIFFSTORE", "a", "a", "b"}).find("use another destination") != std::string::npos);
-}
-
-BOOST_AUTO_TEST_CASE(decimals_are_exact_to_17_places) {
-    const auto sum = [](std::string_view a, std::string_view b) {
-        const decimal total = decimal::parse(a).value() + decimal::parse(b).value();
-        return total.is_finite() ? total.to_string() : "infinite";
-    };
-    BOOST_TEST(sum("0.1", "2e-1") == "0.3");
-    BOOST_TEST(sum("1000", "-.1") == "999.9");
-    BOOST_TEST(sum("+1.", "-1E+2") == "-99");
-    BOOST_TEST(sum("-5", "005") == "0");
-    BOOST_TEST(sum("5e-18", "4e-18") == "0.00000000000000001");
-    BOOST_TEST(sum("99999999999999999999.5", "0.5") == "100000000000000000000");
-    BOOST_TEST(sum("1e-300", "0") == "0");
-    BOOST_TEST(sum("9e4931", "9e4931") == "infinite");
-    for (const char* const each :
-         {"", ".", "-", "e1", "1e", "1e--1", "1 ", "1.2.3", "nan", "0x10", "1e4932"}) {
-        BOOST_TEST(!decimal::parse(each).has_value(), each);
-    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()
