@@ -19,6 +19,12 @@ if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYP
   set(CMAKE_BUILD_TYPE Release CACHE STRING "Build type" FORCE)
 endif()
 
+# The build type Quick optimizes just enough for the tests that have time limits. See phoenix_leave_unoptimized().
+set(CMAKE_CXX_FLAGS_QUICK -O1)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  set(CMAKE_CXX_FLAGS_QUICK -Og)
+endif()
+
 find_program(PHOENIX_CCACHE ccache)
 if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL)
   # CCACHE_SLOPPINESS allows precompiled headers. CCACHE_DEPEND avoids running the preprocessor twice.
@@ -79,10 +85,6 @@ endif()
 if(PHOENIX_SANITIZE)
   add_compile_options(-fsanitize=${PHOENIX_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
   add_link_options(-fsanitize=${PHOENIX_SANITIZE})
-  if(PHOENIX_QUICK_SANITIZERS)
-    # These checks take a fifth of the compile time, and the address sanitizer finds most of the same bugs.
-    add_compile_options(-fno-sanitize=null,vptr,object-size,function,pointer-overflow)
-  endif()
 endif()
 if(PHOENIX_FUZZERS)
   add_compile_options(-fsanitize=fuzzer-no-link)
@@ -103,20 +105,6 @@ function(phoenix_sources out)
   set(${out} "${sources}" PARENT_SCOPE)
 endfunction()
 
-# Makes one unity batch of each folder of a target, if PHOENIX_UNITY_BY_FOLDER is set.
-function(phoenix_batch_by_folder target)
-  if(NOT PHOENIX_UNITY_BY_FOLDER)
-    return()
-  endif()
-  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
-  get_target_property(sources ${target} SOURCES)
-  foreach(source IN LISTS sources)
-    string(REGEX REPLACE "[^/]+$" "" folder "${source}")
-    string(MAKE_C_IDENTIFIER "${folder}" group)
-    set_source_files_properties(${source} PROPERTIES UNITY_GROUP "${group}batch")
-  endforeach()
-endfunction()
-
 # phoenix_library(NAME FOLDER...): adds the target phoenix_<name> from the sources.txt of some folders, with the alias and
 # exported name phoenix::<name>. Its users see the include/ of PHOENIX_LIBRARY_DIR, and only the target itself sees src/.
 function(phoenix_library name)
@@ -129,7 +117,6 @@ function(phoenix_library name)
     PRIVATE "${PHOENIX_LIBRARY_DIR}/src")
   # With these, the linker's --gc-sections can drop single functions.
   target_compile_options(phoenix_${name} PRIVATE -ffunction-sections -fdata-sections)
-  phoenix_batch_by_folder(phoenix_${name})
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES
     EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
@@ -140,7 +127,7 @@ endfunction()
 # Precompiles the standard headers that most sources include, and the headers that are passed after the target. Do not
 # pass Phoenix's headers: changing one would rebuild the whole library. Large unity batches gain nothing.
 function(phoenix_precompile_standard_headers target)
-  if(CMAKE_UNITY_BUILD AND NOT (PHOENIX_UNITY_BY_FOLDER AND target STREQUAL "phoenix_node"))
+  if(CMAKE_UNITY_BUILD)
     return()
   endif()
   set(headers algorithm array chrono concepts cstddef cstdint cstring functional memory optional span string string_view
@@ -149,15 +136,11 @@ function(phoenix_precompile_standard_headers target)
   target_precompile_headers(${target} PRIVATE ${headers})
 endfunction()
 
-# Compiles the targets of the given folders at -Og, which takes a third less time than -O2. Unlike -O0, -Og can use a
-# precompiled header that was built at -O2.
-function(phoenix_compile_quickly)
-  foreach(folder IN LISTS ARGN)
-    get_property(targets DIRECTORY "${PROJECT_SOURCE_DIR}/${folder}" PROPERTY BUILDSYSTEM_TARGETS)
-    list(REMOVE_ITEM targets phoenix_benchmarks)
-    foreach(target IN LISTS targets)
-      target_compile_options(${target} PRIVATE -Og)
-    endforeach()
+# phoenix_leave_unoptimized(TARGET...): in the build type Quick, compiles targets at -O0, which takes half the time. Use it
+# for code in which the tests spend little of their time.
+function(phoenix_leave_unoptimized)
+  foreach(target IN LISTS ARGN)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:Quick>:-O0>)
   endforeach()
 endfunction()
 

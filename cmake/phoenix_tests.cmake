@@ -1,13 +1,8 @@
-set(asan_options detect_stack_use_after_return=1:strict_string_checks=1)
-if(PHOENIX_QUICK_SANITIZERS)
-  # Recording 30 callers of each allocation takes a tenth of a test's time. The same errors are found with fewer.
-  string(APPEND asan_options :malloc_context_size=8)
-endif()
-
-# Environment of all tests: the root of the tree, and options and suppressions of the sanitizers.
+# Environment of all tests: the root of the tree, and options and suppressions of the sanitizers. Recording the
+# default of 30 callers for each allocation would take a tenth of a test's time.
 set(PHOENIX_TEST_ENVIRONMENT
   "PHOENIX_SOURCE=${PROJECT_SOURCE_DIR}"
-  "ASAN_OPTIONS=${asan_options}"
+  "ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:malloc_context_size=8"
   "UBSAN_OPTIONS=print_stacktrace=1"
   "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp:second_deadlock_stack=1:die_after_fork=0")
 
@@ -47,22 +42,24 @@ function(phoenix_link_libraries_first target)
   target_link_options(${target} PRIVATE LINKER:--whole-archive ${archives} LINKER:--no-whole-archive)
 endfunction()
 
-# Builds the Boost tests in a folder's sources.txt into the program phoenix_tests_<name>. After linking, each top-level
-# suite becomes a ctest test named <name>/<suite>.
-#
-# phoenix_boost_tests(NAME [OPTIMIZED] LIBRARIES...): release builds with g++ compile the tests at -O0 and without debug
-# information, since tests take most of the build time. Use OPTIMIZED for tests that take longer to run than to build.
-function(phoenix_boost_tests name)
-  cmake_parse_arguments(PARSE_ARGV 1 tests "OPTIMIZED" "" "")
-  phoenix_sources(sources)
-  set(target phoenix_tests_${name})
-  add_executable(${target} ${sources})
-  target_link_libraries(${target} PRIVATE phoenix_warnings phoenix_boost_test ${tests_UNPARSED_ARGUMENTS})
-  phoenix_link_libraries_first(${target})
-  target_compile_options(${target} PRIVATE
-    "$<$<AND:$<CONFIG:Release,RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:-g0;$<IF:$<BOOL:${tests_OPTIMIZED}>,-Og,-O0>>")
+# phoenix_test_program(TARGET SOURCE...): adds a program that is not optimized in any build type, since tests take longer to
+# compile than to run. The libraries that it links keep their optimization.
+function(phoenix_test_program target)
+  add_executable(${target} ${ARGN})
+  target_link_libraries(${target} PRIVATE phoenix_warnings)
+  target_compile_options(${target} PRIVATE -O0 $<$<CONFIG:RelWithDebInfo>:-g0>)
   # Without this, a twentieth of the functions that g++ emits at -O0 are copies of std::move and std::forward.
   target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-ffold-simple-inlines>)
+endfunction()
+
+# phoenix_boost_tests(NAME LIBRARIES...): builds the Boost tests in a folder's sources.txt into the program
+# phoenix_tests_<name>. After linking, each top-level suite becomes a ctest test named <name>/<suite>.
+function(phoenix_boost_tests name)
+  phoenix_sources(sources)
+  set(target phoenix_tests_${name})
+  phoenix_test_program(${target} ${sources})
+  target_link_libraries(${target} PRIVATE phoenix_boost_test ${ARGN})
+  phoenix_link_libraries_first(${target})
   # A unity build has so few batches that it is faster without a precompiled header.
   if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/pch/precompiled.hpp" AND NOT CMAKE_UNITY_BUILD)
     target_precompile_headers(${target} PRIVATE pch/precompiled.hpp)

@@ -10,7 +10,7 @@ target_link_libraries(phoenix_net_sim PUBLIC phoenix_net)
 # The HTML page of net/include/phoenix/net/sim/journal.hpp is compiled into the library.
 phoenix_embed_page(phoenix_net_sim src/sim/page page.css page.html model.js drawing.js controls.js)
 
-add_subdirectory(src/sim/runner sim/runner ${without_threads})
+add_subdirectory(src/sim/runner sim/runner)
 if(NOT PHOENIX_NET_ONLY)
-  add_subdirectory(src/tls tls ${without_threads})
+  add_subdirectory(src/tls tls)
 endif()

@@ -37,8 +37,9 @@ def main():
     target, name = PROGRAMS[given.what]
     program = given.program
     if program is None:
-        build(target, Path(name).name, "demo")
-        program = ROOT / "build" / "demo" / name
+        # scripts/test builds on these libraries. The demo does without the dependencies of the tests.
+        build(target, Path(name).name, "quick", "-DPHOENIX_TESTS=OFF")
+        program = ROOT / "build" / "quick" / name
     if given.what == "net":
         return subprocess.run([program]).returncode
     demonstrate(program.resolve(), given.stay)

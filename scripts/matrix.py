@@ -84,7 +84,7 @@ class Job:
     def test_with_cmake(self, scope, *options):
         self.run("configuring", "cmake", "-B", self.build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DPHOENIX_WERROR=ON",
                  f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}", "-DCMAKE_UNITY_BUILD=ON",
-                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", *options)
+                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=64", *options)
         self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "phoenix-peer", *scope.targets.split())
         self.run("testing", "ctest", "--test-dir", self.build, "--parallel", self.jobs, "--output-on-failure",
                  "--no-tests=error", "--tests-regex", scope.tests)
@@ -149,7 +149,7 @@ def on_aarch64(job):
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
                         f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
-                        "-DPHOENIX_CRDT_TESTS=OFF")
+                        "-DPHOENIX_TEST_FOLDERS=codec")
     wrapper = job.folder / "phoenix-peer"
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.join([*emulator, str(job.build / PEER)])} "$@"\n')
     wrapper.chmod(0o755)

@@ -103,8 +103,6 @@ def describe_build(folder):
              *(f"`{flag}`" for flag in flags.split() if flag.startswith(("-O", "-m", "-f", "-D")))]
     if cache.get("CMAKE_UNITY_BUILD") == "ON":
         words.append("unity build")
-    if cache.get("PHOENIX_QUICK_PROGRAMS") == "ON":
-        words.append("the load generator `phoenix-bench` at `-Og`")
     return ", ".join(words)
 
 

@@ -25,10 +25,10 @@ class Delayed(Failed):
     """A time limit or a rate was missed. A busy machine can cause this too, by pausing a process. See best_of()."""
 
 
-def build(target, what, preset="release"):
+def build(target, what, preset="release", *options):
     """Builds a program with a preset of CMake; `what` names it. Shows the progress on standard error."""
     for step in (["scripts/install-dependencies", "base"],
-                 ["cmake", "--preset", preset, "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING"],
+                 ["cmake", "--preset", preset, "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING", *options],
                  ["cmake", "--build", "--preset", preset, "--target", target]):
         if subprocess.run(step, cwd=ROOT, stdout=sys.stderr).returncode != 0:
             raise Failed(f"{what} could not be built: {' '.join(step)} failed")

@@ -23,8 +23,6 @@ phoenix_bench_program(phoenix_bench_micro "phoenix_bench_micro.cpp;malloc_counte
 phoenix_bench_program(phoenix_bench_net phoenix_bench_net.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_steps phoenix_bench_steps.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_embedded phoenix_bench_embedded.cpp phoenix::replication Boost::headers)
-# A write is mostly inline code, so PHOENIX_QUICK_PROGRAMS would distort the published figures.
-set_source_files_properties(phoenix_bench_embedded.cpp PROPERTIES COMPILE_OPTIONS $<$<BOOL:${PHOENIX_QUICK_PROGRAMS}>:-O2>)
 
 # `scripts/bench report` runs phoenix-peer and phoenix-bench.
 if(TARGET phoenix-peer)

@@ -37,13 +37,7 @@ rc::Gen<step> any_step(const std::vector<step::kind>& kinds, std::size_t replica
 } // namespace
 
 std::size_t cases_wanted() {
-    // Builds with the address sanitizer or without optimization are slow, so they check fewer histories.
-#if PHOENIX_UNDER_ASAN || !defined(__OPTIMIZE__)
-    constexpr std::uint64_t otherwise = 30;
-#else
-    constexpr std::uint64_t otherwise = 500;
-#endif
-    return number_from("PHOENIX_TEST_CASES", otherwise);
+    return number_from("PHOENIX_TEST_CASES", PHOENIX_UNDER_ASAN ? 30 : 500);
 }
 
 std::uint64_t random_seed() {

@@ -5,6 +5,12 @@ foreach(law IN LISTS laws)
   phoenix_command_test(lint/${law} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${law}.py")
 endforeach()
 set_tests_properties(lint/formatting PROPERTIES SKIP_RETURN_CODE 77)
+phoenix_command_test(lint/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")
+phoenix_command_test(mutations/apply "${Python3_EXECUTABLE}" -B "${PROJECT_SOURCE_DIR}/tests/mutations/run.py" --check)
+# The label `static` marks the tests that do not depend on the build. The tests below it have the label `toolchain`: they
+# run compilers, and check what a user's build meets.
+get_property(static_tests DIRECTORY PROPERTY TESTS)
+set_tests_properties(${static_tests} PROPERTIES LABELS static)
 
 # Each header must compile alone: for each one, a source file is generated that includes only this header, twice.
 # A header is skipped if it is the first include of another file in the tree, since that file already proves that the
@@ -73,4 +79,6 @@ if(PHOENIX_INSTALL)
   set_tests_properties(lint/package lint/service PROPERTIES RESOURCE_LOCK installation TIMEOUT 900)
 endif()
 
-phoenix_command_test(lint/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")
+get_property(toolchain_tests DIRECTORY PROPERTY TESTS)
+list(REMOVE_ITEM toolchain_tests ${static_tests})
+set_tests_properties(${toolchain_tests} PROPERTIES LABELS toolchain)

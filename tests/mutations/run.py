@@ -16,7 +16,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 COPY = ROOT / "build" / "mutations"
-SIMULATOR = COPY / "build/mutations/tests/simulation/phoenix-sim"
+SIMULATOR = COPY / "build/quick/tests/simulation/phoenix-sim"
 SEEDS = 2000
 sys.path.insert(0, str(ROOT / "tests" / "lint"))
 
@@ -42,7 +42,7 @@ def restore_copy():
 
 
 def build():
-    run("cmake", "--build", "--preset", "mutations", "--target", "phoenix_sim")
+    run("cmake", "--build", "--preset", "quick", "--target", "phoenix_sim")
 
 
 def is_found(patch, unchanged):
@@ -70,7 +70,8 @@ def main():
     if given.check:
         return
     restore_copy()
-    run("cmake", "--preset", "mutations")
+    # Each patch compiles a batch again, so small batches are faster.
+    run("cmake", "--preset", "quick", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=16")
     build()
     unchanged = shutil.copy(SIMULATOR, COPY / "unchanged-sim")
     if missed := [patch.stem for patch in patches if not is_found(patch, unchanged)]:

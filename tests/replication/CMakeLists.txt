@@ -2,12 +2,6 @@ phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL OpenSSL::Crypt
   flatbuffers::headers phoenix::net_sim)
 target_sources(phoenix_tests_replication PRIVATE ../net/test_authority.cpp ../support/test_cluster.cpp)
 # A single batch would need too much memory.
-set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 56)
+set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 34)
 # The time that g++ needs grows faster than the number of instantiations in a batch.
 set_source_files_properties(diff/diff_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-if(PHOENIX_QUICK_SANITIZERS)
-  # These tests instantiate all built-in types.
-  get_target_property(sources phoenix_tests_replication SOURCES)
-  list(FILTER sources EXCLUDE REGEX "^diff/")
-  set_target_properties(phoenix_tests_replication PROPERTIES SOURCES "${sources}")
-endif()

@@ -1,20 +1,11 @@
 # phoenix-sim, and a sample of seeds as tests. The simulated clusters replicate resp::redis_value, a type from
 # phoenix-peer.
 phoenix_sources(sources)
-add_executable(phoenix_sim ${sources} ../net/test_authority.cpp ../support/test_cluster.cpp)
+phoenix_test_program(phoenix_sim ${sources} ../net/test_authority.cpp ../support/test_cluster.cpp)
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
-target_link_libraries(phoenix_sim PRIVATE phoenix_warnings tool_resp phoenix::replication phoenix::sim_runner
-  OpenSSL::SSL OpenSSL::Crypto)
+target_link_libraries(phoenix_sim PRIVATE tool_resp phoenix::replication phoenix::sim_runner OpenSSL::SSL OpenSSL::Crypto)
 phoenix_link_libraries_first(phoenix_sim)
-# phoenix-sim reuses the precompiled header of phoenix-peer, and so needs the same flags.
-set_target_properties(phoenix_sim PROPERTIES POSITION_INDEPENDENT_CODE OFF)
-target_precompile_headers(phoenix_sim REUSE_FROM tool_resp)
-set_source_files_properties(frame_fields.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON
-  COMPILE_DEFINITIONS "PHOENIX_SCHEMA_DIRECTORY=\"${PROJECT_SOURCE_DIR}/codec/schema\"")
-if(PHOENIX_QUICK_PROGRAMS)
-  # A seed spends most of its time in the libraries.
-  target_compile_options(phoenix_sim PRIVATE -Og)
-endif()
+target_compile_definitions(phoenix_sim PRIVATE "PHOENIX_SCHEMA_DIRECTORY=\"${PROJECT_SOURCE_DIR}/codec/schema\"")
 # Small samples; long runs are started by hand. Under sanitizers, a run takes a hundred times as long.
 set(delta 1..50 --twice)
 set(delta_without_faults 1..20)
@@ -79,18 +70,10 @@ endif()
 set(scenarios all_features buggy_member
   delta transfer networks streams files stop rolling fenced clocks former repair repair_tree gc sessions raft kv
   causal placement shards members presence tiers strategies releases relay relay_tls)
-if(PHOENIX_FEWER_SEEDS)
-  foreach(sample IN LISTS scenarios ITEMS delta_without_faults)
-    if("${${sample}}" MATCHES "^1\\.\\.([0-9]+)(.*)$")
-      math(EXPR last "(${CMAKE_MATCH_1} + 2) / 3")
-      set(${sample} 1..${last}${CMAKE_MATCH_2})
-    endif()
-  endforeach()
-endif()
 foreach(scenario IN LISTS scenarios)
   phoenix_command_test(simulation/${scenario} phoenix_sim --scenario ${scenario} --jobs 2 --seeds ${${scenario}})
 endforeach()
-if(buggy_member STREQUAL "1..100")
+if(NOT PHOENIX_SANITIZE)
   # The full sample must alter frames of every kind.
   set_tests_properties(simulation/buggy_member PROPERTIES FAIL_REGULAR_EXPRESSION "counted:[^\n]* 0[,\n]")
 endif()

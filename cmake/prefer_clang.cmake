@@ -1,0 +1,18 @@
+# The toolchain of the preset `quick`: clang, which builds Phoenix twice as fast as g++. The default compiler is used if
+# CXX names one, or if there is no clang that is new enough and has a fitting standard library.
+function(phoenix_validate_clang is_valid program)
+  set(source "${CMAKE_BINARY_DIR}/CMakeFiles/validate_clang.cpp")
+  file(WRITE "${source}" "#include <version>\n#if __clang_major__ < 19 || _GLIBCXX_RELEASE < 12\n#error\n#endif\n")
+  execute_process(COMMAND "${program}" -E "${source}" RESULT_VARIABLE status OUTPUT_QUIET ERROR_QUIET)
+  if(NOT status EQUAL 0)
+    set(${is_valid} FALSE PARENT_SCOPE)
+  endif()
+endfunction()
+
+if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
+  find_program(CMAKE_CXX_COMPILER NAMES clang++-19 clang++ clang++-20 clang++-21 clang++-22 clang++-23
+    VALIDATOR phoenix_validate_clang)
+  if(NOT CMAKE_CXX_COMPILER)
+    unset(CMAKE_CXX_COMPILER CACHE)
+  endif()
+endif()
