@@ -6,13 +6,11 @@ import signal
 import threading
 import time
 from collections import Counter
-from pathlib import Path
 
 from peers.contents import comparable, difference, read_all, until_equal
-from peers.processes import HOST, Cluster, Failed, free_ports, is_free
+from peers.processes import HOST, ROOT, Cluster, Failed, free_ports, is_free
 
-FOLDER = Path("/usr/share/common-licenses")
-TEXTS = ("GPL-3", "MPL-2.0", "LGPL-2.1", "GFDL-1.3", "Apache-2.0")
+TEXTS = ("docs/reference/guarantees.md", "docs/tutorial.md", "LICENSE")
 RESP_PORTS = (7001, 7002, 7003)
 HTTP_PORTS = (9121, 9122, 9123)
 PATIENCE_SECONDS = 30
@@ -20,15 +18,8 @@ SHORT = 4 # in step 2, words with fewer letters than this are removed from the s
 
 
 def texts():
-    """Returns the names and words of three texts that are installed on every Debian system."""
-    found = []
-    for name in TEXTS:
-        path = FOLDER / name
-        if path.is_file():
-            found.append((name, re.findall(r"[a-z]+", path.read_text(errors="replace").lower())))
-    if len(found) < 3:
-        raise Failed(f"expected three of {', '.join(TEXTS)} in {FOLDER}, found {len(found)}")
-    return found[:3]
+    """Returns the names and words of three texts of this repository."""
+    return [(name, re.findall(r"[a-z]+", (ROOT / name).read_text(encoding="utf-8").lower())) for name in TEXTS]
 
 
 class Expected:
