@@ -1,5 +1,6 @@
 #include <phoenix/replication/node.hpp>
 
+#include <phoenix/codec/detail/compressor.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/net/turn_budget.hpp>
@@ -12,6 +13,7 @@
 #include "node/service_host.hpp"
 #include "raft/kv/kv_machine.hpp"
 #include "shard/store/key_listing.hpp"
+#include "transport/compression_choice.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -84,6 +86,9 @@ void node_options::validate() const {
     expect(incarnation <= usual_incarnation_max, "incarnation", "at most 4.2e15");
     expect(software.size() <= tuning.delta.frames.text_bytes_max, "software", "at most 1,024 bytes long");
     expect(links.compression <= link_compression::zstd, "links.compression", "a value of link_compression");
+    expect(links.compression <= link_compression::none ||
+               codec::is_supported(forced_method(links.compression)),
+           "links.compression", "a method whose library was found when Phoenix was built");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");

@@ -43,6 +43,11 @@ constexpr net::nanoseconds longest_rest = std::chrono::seconds(30);
 
 } // namespace
 
+codec::compression forced_method(link_compression chosen) noexcept {
+    return static_cast<codec::compression>(static_cast<int>(chosen) -
+                                           static_cast<int>(link_compression::none));
+}
+
 compression_choice::compression_choice(link_compression chosen_method, std::uint32_t methods,
                                        std::uint32_t window_bytes)
     : window_bytes_(window_bytes) {
@@ -57,8 +62,7 @@ compression_choice::compression_choice(link_compression chosen_method, std::uint
             }
         }
     } else if (chosen_method != link_compression::none) {
-        const auto forced = static_cast<codec::compression>(static_cast<int>(chosen_method) -
-                                                            static_cast<int>(link_compression::none));
+        const codec::compression forced = forced_method(chosen_method);
         method_ = is_common(forced) ? forced : codec::compression::none;
     }
 }

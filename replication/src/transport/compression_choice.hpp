@@ -32,6 +32,9 @@
 
 namespace phoenix::replication {
 
+/// Returns the codec's method for a choice other than `automatic`.
+[[nodiscard]] codec::compression forced_method(link_compression chosen) noexcept;
+
 class compression_choice {
 public:
     /// `methods` are those that both sides support, as in codec::supported_compressions().

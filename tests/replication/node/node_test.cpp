@@ -1,4 +1,5 @@
 // Nodes on real sockets: they share objects, join and leave the cluster, and keep one session with each peer.
+#include <phoenix/codec/detail/compressor.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/testing.hpp>
@@ -423,6 +424,10 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& options) { options.software.assign(1025, 'x'); }, "expected software");
     refused([](node_options& options) { options.links.compression = link_compression{9}; },
             "expected links.compression");
+    if (!codec::is_supported(codec::compression::snappy)) {
+        refused([](node_options& options) { options.links.compression = link_compression::snappy; },
+                "whose library was found");
+    }
     refused([](node_options& options) { options.move_bytes_per_second_max = 0; },
             "expected move_bytes_per_second_max");
     refused([](node_options& options) { options.tuning.raft.log.journal.segment_bytes = 1; },

@@ -30,7 +30,7 @@ struct connection {
     double packing = 0;
     double ratio = 4;
 
-    compression_choice choice{link_compression::automatic, codec::supported_compressions(), 64 * 1024};
+    compression_choice choice{link_compression::automatic, ~0U, 64 * 1024};
     net::monotonic_time now{1h};
     double raw = 0;
     transport_progress progress = {};

@@ -204,7 +204,9 @@ BOOST_AUTO_TEST_CASE(frames_are_not_compressed_for_a_peer_that_lacks_the_method)
 }
 
 BOOST_AUTO_TEST_CASE(control_frames_overtake_the_rest_of_a_large_frame) {
-    run_simulated(&overtake_rest);
+    if (codec::is_supported(codec::compression::snappy)) {
+        run_simulated(&overtake_rest);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_control_frame_does_not_overtake_the_rest_of_another) {

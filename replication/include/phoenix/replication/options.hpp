@@ -50,8 +50,8 @@ private:
     [[nodiscard]] static net::endpoint parse(std::string_view address);
 };
 
-/// `zlib` and the values after it select a fixed method. If the peer does not support it, frames are not packed.
-/// All values but `none` also use the compact form of acks.
+/// `zlib` and the values after it select a fixed method, which this build must support. If the peer does not,
+/// frames are not packed. All values but `none` also use the compact form of acks.
 enum class link_compression : std::uint8_t {
     automatic, ///< whichever method delivers data fastest, often no compression
     none,      ///< every payload, in both directions, is a plain FlatBuffer
