@@ -27,7 +27,7 @@ class Delayed(Failed):
 
 def build(target, what, preset="release", *options):
     """Builds a program with a preset of CMake; `what` names it. Shows the progress on standard error."""
-    for step in (["scripts/install-dependencies", "base"],
+    for step in (["scripts/install-dependencies", "demo" if preset == "quick" else "tests"],
                  ["cmake", "--preset", preset, "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING", *options],
                  ["cmake", "--build", "--preset", preset, "--target", target]):
         if subprocess.run(step, cwd=ROOT, stdout=sys.stderr).returncode != 0:

@@ -12,10 +12,10 @@ set_tests_properties(examples/optional_parts PROPERTIES SKIP_RETURN_CODE 77)
 phoenix_command_test(examples/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
   "$<TARGET_FILE:example_tls-echo>")
 set_tests_properties(examples/tls_example PROPERTIES SKIP_RETURN_CODE 77)
-# The tests of examples/python fail if a Python module is missing. They are never skipped.
 foreach(judge IN ITEMS python_peer python_keys)
   phoenix_command_test(examples/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
     "$<TARGET_FILE:phoenix-peer>" --short)
+  set_tests_properties(examples/${judge} PROPERTIES SKIP_RETURN_CODE 77)
 endforeach()
 if(TARGET example_gateway)
   phoenix_command_test(examples/gateway_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/gateway_example.py"

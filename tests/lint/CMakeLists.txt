@@ -7,6 +7,7 @@ endforeach()
 set_tests_properties(lint/formatting PROPERTIES SKIP_RETURN_CODE 77)
 phoenix_command_test(lint/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")
 phoenix_command_test(mutations/apply "${Python3_EXECUTABLE}" -B "${PROJECT_SOURCE_DIR}/tests/mutations/run.py" --check)
+set_tests_properties(mutations/apply PROPERTIES SKIP_RETURN_CODE 77)
 # The label `static` marks the tests that do not depend on the build. The tests below it have the label `toolchain`: they
 # run compilers, and check what a user's build meets.
 get_property(static_tests DIRECTORY PROPERTY TESTS)

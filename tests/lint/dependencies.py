@@ -4,21 +4,27 @@ import os
 import pty
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
 
-SCRIPT = Path(__file__).resolve().parents[2] / "scripts/install-dependencies"
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "scripts"))
+
+from peers.words import texts  # noqa: E402
+
+SCRIPT = ROOT / "scripts/install-dependencies"
 # The compiler lacks the headers that match $LACKS, until apt-get has installed something.
 PROGRAMS = {
     "g++": 'case $* in *print-file-name*) echo "$0" ;; *) ! grep "$LACKS" || [ -f installed ] ;; esac',
     "cmake": "echo cmake version 3.31.6",
-    "ninja": "", "patch": "", "python3": "", "flatc": "", "pkg-config": "",
-    "id": "echo 1000",
+    "ninja": "", "python3": "", "flatc": "", "pkg-config": "", "setpriv": "", "dnf": "", "pacman": "",
+    "id": 'echo "${USER_ID:-1000}"',
     "sudo": ': >asked_for_root; exec "$@"',
-    "apt-cache": r'''case $2 in libboost-dev) v=$BOOST ;; libboost1.81-dev) v=$BOOST_181 ;; ccache) v=4 ;; esac
+    "apt-cache": r'''case $2 in libboost-dev) v=$BOOST ;; libboost1.81-dev) v=$BOOST_181 ;; ccache | *-"$LLVM") v=4 ;; esac
                      printf '%s:\n  Installed: (none)\n  Candidate: %s\n' "$2" "${v:-(none)}"''',
-    "apt-get": 'case $* in *--simulate*) echo "$PLAN" ;; *--yes*) echo "$*" >installed ;; esac',
+    "apt-get": 'case $* in *--simulate*) echo "$PLAN" ;; *--yes*) [ -z "$OFFLINE" ] && echo "$*" >>installed ;; esac',
 }
 DEBIAN_12 = {"BOOST": "1.74.0.3", "BOOST_181": "1.81.0-5"}
 
@@ -47,24 +53,43 @@ def run(*arguments, without=(), answer=None, **system):
 
 
 class Dependencies(unittest.TestCase):
-    def test_nothing_asks_for_root_if_only_optional_tools_are_missing(self):
+    def test_nothing_asks_for_root_if_only_optional_packages_are_missing(self):
         for without in ((), ("apt-get", "apt-cache", "sudo")):
-            done = run(without=without)
+            done = run("tests", without=without, LACKS=r"uring\|lz4\|snappy\|zstd\|httplib")
             self.assertEqual((done.returncode, done.asked_for_root), (0, False), done.stderr)
+            self.assertRegex(done.stderr, r"optional packages: .*snappy.* clang ")
+
+    def test_the_demo_needs_no_library_of_the_tests(self):
+        self.assertEqual([run(use, "--check", LACKS="rapidcheck").returncode for use in ("demo", "tests")], [0, 1])
+
+    def test_the_demo_reads_only_files_of_the_repository(self):
+        self.assertEqual([name for name, _ in texts() if Path(name).is_absolute() or not (ROOT / name).is_file()], [])
+
+    def test_continuous_integration_requires_the_optional_packages(self):
+        self.assertRegex(run("all", "--check", LACKS="snappy").stderr, r"missing or too old.*\n +libsnappy-dev patch ")
 
     def test_missing_packages_are_listed_if_they_cannot_be_installed(self):
-        for arguments, without in (((), ("apt-get", "apt-cache")), ((), ("sudo",)), (("--check",), ())):
-            done = run(*arguments, without=without, LACKS=r"zstd\|boost")
+        debian = "zlib1g-dev libboost-dev libboost-test-dev"
+        for arguments, without, names in (((), ("apt-get", "apt-cache", "dnf", "pacman"), debian), ((), ("sudo",), debian),
+                                          (("--check",), (), debian), ((), ("apt-get",), "zlib-devel boost-devel"),
+                                          ((), ("apt-get", "dnf"), "zlib boost")):
+            done = run("tests", *arguments, without=without, LACKS=r"zlib\|boost")
             self.assertEqual((done.returncode, done.asked_for_root), (1, False))
-            self.assertIn("\n    libzstd-dev libboost-dev libboost-test-dev\n", done.stderr)
+            self.assertIn(f"\n    {names}\n", done.stderr)
 
     def test_first_commands_on_debian_13(self):
-        done = run(LACKS="boost", BOOST="1.83.0.2+b2")
+        done = run("tests", LACKS="boost", BOOST="1.83.0.2+b2", LLVM="19")
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual(done.installed[-4:], ["--no-remove", "libboost-dev", "libboost-test-dev", "ccache"])
+        self.assertRegex(" ".join(done.installed),
+                         "--no-remove libboost-dev libboost-test-dev -.* --no-remove clang-19 lld-19 ccache clang-format-19$")
+
+    def test_root_gets_clang_if_apt_has_it(self):
+        self.assertEqual(run("demo", USER_ID="0", LLVM="21").installed[-3:], ["clang-21", "lld-21", "ccache"])
+        self.assertEqual(run("demo", USER_ID="0", LLVM="18").installed[-2:], ["--no-remove", "ccache"])
+        self.assertEqual(run("demo", USER_ID="0", LLVM="21", OFFLINE="yes").returncode, 0)
 
     def test_debian_12_gets_a_newer_boost_than_its_default(self):
-        self.assertIn("libboost-test1.81-dev", run(LACKS="boost", **DEBIAN_12).installed)
+        self.assertIn("libboost-test1.81-dev", run("tests", LACKS="boost", **DEBIAN_12).installed)
 
     def test_packages_are_removed_only_with_consent(self):
         for answer, agrees in ((None, False), (b"\n", False), (b"y\n", True)):

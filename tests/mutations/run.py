@@ -65,6 +65,9 @@ def main():
     parser.add_argument("--check", action="store_true", help="only check that the patches still apply")
     given = parser.parse_args()
     patches = [HERE / f"{name}.patch" for name in given.names] or sorted(HERE.glob("*.patch"))
+    if given.check and not shutil.which("patch"):
+        print("skipped: expected the program patch")
+        sys.exit(77)
     for patch in patches:
         apply(patch, "--dry-run", folder=ROOT)
     if given.check:

@@ -14,8 +14,10 @@ from peers.processes import ROOT
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 if missing := [name for name in ("flatbuffers", "crc32c", "cryptography") if not find_spec(name)]:
-    if sys.executable == SYSTEM_PYTHON:
-        sys.exit(f"FAILED: expected the Python modules {', '.join(missing)}: run scripts/install-dependencies")
+    if sys.executable == SYSTEM_PYTHON or not os.path.exists(SYSTEM_PYTHON):
+        # Continuous integration never gets here, since `scripts/install-dependencies all` requires the modules.
+        print(f"skipped: expected the Python modules {', '.join(missing)}")
+        sys.exit(77)
     # Only the system's interpreter finds the system's packages.
     os.execv(SYSTEM_PYTHON, [SYSTEM_PYTHON, "-B", *sys.argv])
 

@@ -20,10 +20,10 @@ phoenix_command_test(tools/resp/tests_need_io_uring "${Python3_EXECUTABLE}" -B "
 set_tests_properties(tools/resp/tests_need_io_uring PROPERTIES SKIP_RETURN_CODE 77)
 phoenix_command_test(tools/resp/plain_frames "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/plain_frames.py"
   "$<TARGET_FILE:phoenix-peer>" --short --flatc "${FLATC_EXECUTABLE}")
-# The tests of examples/python fail if a Python module is missing. They are never skipped.
 foreach(judge IN ITEMS stalled_clients wire_small_peer_blocks_collection)
   phoenix_command_test(tools/resp/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
     "$<TARGET_FILE:phoenix-peer>" --short)
+  set_tests_properties(tools/resp/${judge} PROPERTIES SKIP_RETURN_CODE 77)
 endforeach()
 phoenix_command_test(tools/resp/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
   "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:phoenix-peer>" --rounds 3)
