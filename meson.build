@@ -16,32 +16,59 @@ if cxx.get_id() == 'gcc'
 endif
 # With these, the linker's --gc-sections can drop single functions.
 add_project_arguments('-ffunction-sections', '-fdata-sections', language: 'cpp')
-if get_option('unity') != 'off'
-  # A unity build includes each source in a larger one, and g++ warns about anonymous namespaces in included files.
-  add_project_arguments(cxx.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
+# A unity build includes each source in a larger one, and g++ warns about anonymous namespaces in included files.
+add_project_arguments(cxx.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
+# A subproject cannot change the default of `unity`, so its libraries override that option.
+batches = []
+if meson.is_subproject() and get_option('batches') and get_option('unity') == 'off'
+  batches = ['unity=on', 'unity_size=' + run_command('sed', '-n', 's/^ *set(CMAKE_UNITY_BUILD_BATCH_SIZE //p',
+    files('cmake/phoenix_build.cmake'), check: true).stdout().strip(')\n')]
 endif
 
-threads = dependency('threads')
-fmt = dependency('fmt', version: '>=9.1')
-# Asio 1.22 does not detect that clang supports coroutines with libstdc++.
-asio = declare_dependency(compile_args: '-DASIO_HAS_CO_AWAIT=1', dependencies: threads)
-cxx.has_header('asio.hpp', required: true)
-boost_headers = dependency('boost', version: '>=1.81')
-xxhash = dependency('libxxhash')
-libcrypto = dependency('libcrypto', version: '>=3.0')
-libssl = dependency('libssl', version: '>=3.0')
-cxx.has_header('flatbuffers/flatbuffers.h', required: true)
-flatc = find_program('flatc')
-has_uring = get_option('uring')
-liburing = has_uring ? dependency('liburing') : declare_dependency()
-compression_libraries = [dependency('zlib')]
-foreach option, library : {'lz4': 'liblz4', 'snappy': 'snappy', 'zstd': 'libzstd'}
-  if get_option(option)
-    # Some builds of Snappy have no pkg-config file.
-    found = dependency(library, required: false)
-    compression_libraries += found.found() ? found : cxx.find_library(option, has_headers: option + '.h')
+# Phoenix compiles these libraries itself, so it takes only their include folders. Their flags belong to the project,
+# since Meson would copy those of a dependency into the pkg-config files.
+headers = {}
+has_programs = get_option('examples') and not meson.is_subproject()
+foreach name, header : {'asio': 'asio.hpp', 'fmt': 'fmt/format.h', 'libxxhash': 'xxhash.h',
+    'flatbuffers': 'flatbuffers/flatbuffers.h', 'CLI11': 'CLI/CLI.hpp', 'tomlplusplus': 'toml++/toml.h'}
+  found = dependency(name, method: 'pkg-config', required: false)
+  if found.type_name() == 'internal'
+    headers += {name: found.partial_dependency(includes: true).as_system()}
+  elif found.found()
+    add_project_arguments('-isystem' + found.get_variable('includedir'), language: 'cpp')
+    headers += {name: declare_dependency()}
+  elif cxx.has_header(header, required: has_programs or name not in ['CLI11', 'tomlplusplus'])
+    headers += {name: declare_dependency()}
   endif
 endforeach
+# In its usual namespace, the linker would merge this copy of fmt with the program's.
+add_project_arguments('-Dfmt=phoenix_fmt', language: 'cpp')
+# Asio 1.22 does not detect that clang supports coroutines with libstdc++.
+add_project_arguments('-DASIO_HAS_CO_AWAIT=1', language: 'cpp')
+threads = dependency('threads')
+asio = declare_dependency(dependencies: [headers['asio'], threads])
+boost_headers = dependency('boost', version: '>=1.81')
+libcrypto = dependency('libcrypto', version: '>=3.0')
+libssl = dependency('libssl', version: '>=3.0')
+flatc = find_program('flatc')
+
+optional = {}
+foreach option, library : {'uring': ['liburing', 'liburing.h'], 'lz4': ['liblz4', 'lz4.h'],
+    'snappy': ['snappy', 'snappy.h'], 'zstd': ['libzstd', 'zstd.h']}
+  found = dependency(get_option(option).disabled() ? '' : library[0], required: false)
+  if not found.found()
+    # Some builds of Snappy have no pkg-config file.
+    found = cxx.find_library(option, has_headers: library[1], required: get_option(option))
+  elif found.type_name() != 'internal' and not cxx.has_header(library[1], dependencies: found, required: get_option(option))
+    found = dependency('', required: false)
+  endif
+  optional += {option: found}
+  add_project_arguments('-DPHOENIX_HAS_@0@=@1@'.format(option.to_upper(), found.found().to_int()), language: 'cpp')
+  summary(option, found.found(), bool_yn: true, section: 'Optional libraries')
+endforeach
+liburing = optional['uring']
+has_uring = liburing.found()
+compression_libraries = [dependency('zlib'), optional['lz4'], optional['snappy'], optional['zstd']]
 
 version_parts = meson.project_version().split('.')
 soversion = '.'.join([version_parts[0], version_parts[1]])
@@ -54,17 +81,15 @@ if get_option('default_library') != 'static'
   program_rpath = '$ORIGIN' / run_command(python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))',
     get_option('prefix') / get_option('libdir'), get_option('prefix') / get_option('bindir'), check: true).stdout().strip()
 endif
-foreach name : ['uring', 'lz4', 'snappy', 'zstd']
-  add_project_arguments('-DPHOENIX_HAS_@0@=@1@'.format(name.to_upper(), get_option(name) ? 1 : 0), language: 'cpp')
-endforeach
-phoenix_options = declare_dependency(include_directories: 'common/include', dependencies: fmt)
+phoenix_options = declare_dependency(include_directories: 'common/include')
+subdir('common')
 
 folders = ['net', 'codec', 'crdt', 'replication']
 # Only a library itself and the tests see its src/.
 private_headers = []
 foreach folder : folders
   own_public = declare_dependency(include_directories: folder / 'include', dependencies: phoenix_options)
-  own_private = declare_dependency(include_directories: folder / 'src', dependencies: own_public)
+  own_private = declare_dependency(include_directories: folder / 'src', dependencies: [own_public, phoenix_common_dep])
   private_headers += declare_dependency(include_directories: folder / 'src')
   subdir(folder)
 endforeach
@@ -76,7 +101,7 @@ endforeach
 if has_cli11
   meson.override_dependency('phoenix_sim_runner', phoenix_sim_runner_dep)
 endif
-if get_option('examples') and not meson.is_subproject()
+if has_programs
   subdir('examples')
   subdir('tools')
 endif
@@ -97,6 +122,7 @@ install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir
 install_data('LICENSE', 'net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
 # Meson lists all dependencies of a shared library as private, so `libraries` names those that public headers call.
+pkgconfig.generate(phoenix_common, description: 'Phoenix: code that its other libraries share')
 pkgconfig.generate(phoenix_net, libraries: threads, description: 'Phoenix: coroutines over sockets and files')
 pkgconfig.generate(phoenix_net_sim, libraries: phoenix_net, description: 'Phoenix: simulated machines')
 pkgconfig.generate(phoenix_tls, libraries: phoenix_net, description: 'Phoenix: encrypted streams')

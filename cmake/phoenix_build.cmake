@@ -26,23 +26,31 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 
 find_program(PHOENIX_CCACHE ccache)
-if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL)
+if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
   # CCACHE_SLOPPINESS allows precompiled headers. CCACHE_DEPEND avoids running the preprocessor twice.
   set(launcher env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     "${PHOENIX_CCACHE}")
-  set(CMAKE_C_COMPILER_LAUNCHER "${launcher}")
   set(CMAKE_CXX_COMPILER_LAUNCHER "${launcher}")
 endif()
 
-# A batch of a unity build needs up to 4 GiB of memory, so Ninja runs at most one compiler for each 4 GiB.
-if(CMAKE_UNITY_BUILD AND PROJECT_IS_TOP_LEVEL)
+# Compiling sources in batches parses the headers less often. These variables do not reach a parent project.
+if(NOT DEFINED CMAKE_UNITY_BUILD)
+  set(CMAKE_UNITY_BUILD ON)
+endif()
+if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
+  # meson.build reads this number, too.
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 64)
+endif()
+
+# A batch needs up to 3 GiB of memory, so Ninja runs at most one compiler for each 3 GiB, unless the user has set up pools.
+if(CMAKE_UNITY_BUILD AND NOT CMAKE_JOB_POOLS AND NOT CMAKE_JOB_POOL_COMPILE)
   cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-  math(EXPR compilers "${memory_mib} / 4096")
+  math(EXPR compilers "${memory_mib} / 3072")
   if(compilers EQUAL 0)
     set(compilers 1)
   endif()
-  set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers})
-  set(CMAKE_JOB_POOL_COMPILE compilers)
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS phoenix_compilers=${compilers})
+  set(CMAKE_JOB_POOL_COMPILE phoenix_compilers)
 endif()
 
 set(PHOENIX_FOLDERS net codec crdt replication)
@@ -120,7 +128,10 @@ function(phoenix_library name)
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES
     EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
-  target_link_libraries(phoenix_${name} PUBLIC phoenix_options PRIVATE $<BUILD_INTERFACE:phoenix_warnings> libfmt::libfmt)
+  target_link_libraries(phoenix_${name} PUBLIC phoenix_options PRIVATE $<BUILD_INTERFACE:phoenix_warnings>)
+  if(NOT name STREQUAL "common")
+    target_link_libraries(phoenix_${name} PRIVATE phoenix_common)
+  endif()
   set_property(GLOBAL APPEND PROPERTY PHOENIX_LIBRARIES phoenix_${name})
 endfunction()
 

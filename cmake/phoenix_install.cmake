@@ -69,15 +69,19 @@ if(NOT PHOENIX_NET_ONLY)
     FILES_MATCHING PATTERN "*.fbs" PATTERN released EXCLUDE)
 endif()
 
+set(optional_libraries "")
+foreach(library IN ITEMS uring lz4 snappy zstd)
+  string(TOUPPER "${library}" name)
+  if(PHOENIX_HAS_${name})
+    list(APPEND optional_libraries ${library})
+  endif()
+endforeach()
 configure_package_config_file("${PROJECT_SOURCE_DIR}/cmake/phoenix-config.cmake.in"
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" INSTALL_DESTINATION "${package_dir}")
 write_basic_package_version_file("${PROJECT_BINARY_DIR}/phoenix-config-version.cmake" COMPATIBILITY SameMajorVersion)
 install(FILES
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" "${PROJECT_BINARY_DIR}/phoenix-config-version.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLibfmt.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/FindXxhash.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLz4.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/FindSnappy.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindZstd.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"
+  "${PROJECT_SOURCE_DIR}/cmake/phoenix_find_library.cmake" "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"
   "${PROJECT_SOURCE_DIR}/tests/lint/check_coroutines.py" "${PROJECT_SOURCE_DIR}/tests/lint/tree.py"
   DESTINATION "${package_dir}")
 

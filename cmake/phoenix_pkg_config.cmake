@@ -4,9 +4,9 @@
 function(phoenix_install_pkg_config target)
   # The pkg-config module or the linker flag of each dependency. Some builds of Snappy have no module.
   set(names
-    libfmt::libfmt fmt liburing::liburing liburing xxhash::xxhash libxxhash OpenSSL::SSL openssl
-    OpenSSL::Crypto libcrypto ZLIB::ZLIB zlib lz4::lz4 liblz4 zstd::zstd libzstd
-    snappy::snappy -lsnappy resolv -lresolv Threads::Threads -pthread)
+    OpenSSL::SSL openssl OpenSSL::Crypto libcrypto ZLIB::ZLIB zlib phoenix_external::uring liburing
+    phoenix_external::lz4 liblz4 phoenix_external::zstd libzstd phoenix_external::snappy -lsnappy
+    resolv -lresolv Threads::Threads -pthread)
   get_target_property(type ${target} TYPE)
   get_target_property(dependencies ${target} INTERFACE_LINK_LIBRARIES)
   # The private dependencies of a static library must be linked, too.
@@ -26,7 +26,7 @@ function(phoenix_install_pkg_config target)
   endif()
   foreach(dependency IN LISTS dependencies)
     list(FIND names "${dependency}" index)
-    if(dependency MATCHES "^phoenix_")
+    if(dependency MATCHES "^phoenix_[a-z_]+$")
       string(APPEND requires " ${dependency}")
     elseif(dependency STREQUAL "Boost::headers")
       get_target_property(folders Boost::headers INTERFACE_INCLUDE_DIRECTORIES)

@@ -20,10 +20,10 @@ target_include_directories(phoenix_codec PUBLIC "$<BUILD_INTERFACE:${CMAKE_CURRE
 target_include_directories(phoenix_codec SYSTEM PRIVATE "${CMAKE_CURRENT_BINARY_DIR}/schema")
 # In its usual namespace, the linker would merge this copy of FlatBuffers with the program's, whatever their versions.
 target_compile_definitions(phoenix_codec PRIVATE flatbuffers=phoenix_flatbuffers)
-target_link_libraries(phoenix_codec PRIVATE $<BUILD_INTERFACE:flatbuffers::headers> ZLIB::ZLIB)
+target_link_libraries(phoenix_codec PRIVATE $<BUILD_INTERFACE:phoenix_flatbuffers> ZLIB::ZLIB)
 foreach(method IN ITEMS lz4 snappy zstd)
   string(TOUPPER "${method}" name)
   if(PHOENIX_HAS_${name})
-    target_link_libraries(phoenix_codec PRIVATE ${method}::${method})
+    target_link_libraries(phoenix_codec PRIVATE phoenix_external::${method})
   endif()
 endforeach()

@@ -1,5 +1,6 @@
 # Each file in sources.txt becomes a program of the same name.
-httplib = dependency('cpp-httplib', required: false, include_type: 'system')
+httplib = dependency('cpp-httplib', required: get_option('httplib'), include_type: 'system')
+summary('httplib', httplib.found(), bool_yn: true, section: 'Optional libraries')
 example_programs = {}
 foreach source : fs.read('sources.txt').strip().split('\n')
   is_gateway = source == 'embed/gateway.cpp'

@@ -2,7 +2,7 @@ phoenix_library(net src)
 phoenix_precompile_standard_headers(phoenix_net coroutine deque netinet/in.h sys/socket.h sys/uio.h)
 target_link_libraries(phoenix_net PUBLIC Threads::Threads PRIVATE $<BUILD_INTERFACE:phoenix_asio> resolv)
 if(PHOENIX_HAS_URING)
-  target_link_libraries(phoenix_net PRIVATE liburing::liburing)
+  target_link_libraries(phoenix_net PRIVATE phoenix_external::uring)
 endif()
 
 phoenix_library(net_sim src/sim)

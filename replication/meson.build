@@ -5,7 +5,7 @@ endforeach
 phoenix_node = library('phoenix_node', node_sources,
   cpp_args: '-Dpfr=phoenix_pfr', # see CMakeLists.txt
   dependencies: [own_private, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep, libcrypto],
-  version: meson.project_version(), soversion: soversion,
+  version: meson.project_version(), soversion: soversion, override_options: batches,
   install: true, install_rpath: library_rpath)
 phoenix_node_dep = declare_dependency(link_with: phoenix_node,
   dependencies: [own_public, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
@@ -22,6 +22,7 @@ foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', '
   part_library = library('phoenix_' + part, part_sources, dependencies: [own_private, phoenix_node_dep],
     cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
     link_with: part in ['agents', 'keyspace', 'pubsub'] ? replication_parts : [],
+    override_options: part in ['client', 'pubsub'] ? [] : batches, # see SKIP_UNITY_BUILD_INCLUSION in CMakeLists.txt
     version: meson.project_version(), soversion: soversion,
     install: true, install_rpath: library_rpath)
   replication_parts = [part_library] + replication_parts

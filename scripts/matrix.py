@@ -25,7 +25,7 @@ RELEASE = ROOT / "build" / "release"
 PEER = "tools/resp/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
 LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd rapidcheck"
-ARM_LIBRARIES = "libfmt-dev liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
+ARM_LIBRARIES = "liburing-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
 
 
 @dataclass(frozen=True)
@@ -83,8 +83,9 @@ class Job:
 
     def test_with_cmake(self, scope, *options):
         self.run("configuring", "cmake", "-B", self.build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DPHOENIX_WERROR=ON",
-                 f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}", "-DCMAKE_UNITY_BUILD=ON",
-                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=64", *options)
+                 f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}",
+                 *(f"-DPHOENIX_{name}=ON" for name in ("URING", "LZ4", "SNAPPY", "ZSTD")),
+                 *options)
         self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "phoenix-peer", *scope.targets.split())
         self.run("testing", "ctest", "--test-dir", self.build, "--parallel", self.jobs, "--output-on-failure",
                  "--no-tests=error", "--tests-regex", scope.tests)
@@ -145,7 +146,8 @@ def on_aarch64(job):
         unpack_arm_libraries(job, root)
     libraries = f"{root}/usr/lib/aarch64-linux-gnu:{root}/lib/aarch64-linux-gnu"
     emulator = ["qemu-aarch64", "-L", str(root if (root / "lib").exists() else root / "usr"), "-E", f"LD_LIBRARY_PATH={libraries}"]
-    job.env.update(CC="aarch64-linux-gnu-gcc", CXX="aarch64-linux-gnu-g++",
+    job.env.update(CC="aarch64-linux-gnu-gcc", CXX="aarch64-linux-gnu-g++", PKG_CONFIG_SYSROOT_DIR=str(root),
+                   PKG_CONFIG_LIBDIR=f"{root}/usr/lib/aarch64-linux-gnu/pkgconfig",
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
                         f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
@@ -164,7 +166,7 @@ ROWS = {
     "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16", 23, UNIT_TESTS),
     "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx", 23),
     "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION,
-               "-stdlib=libc++ -DFMT_HEADER_ONLY"),
+               "-stdlib=libc++"),
     "aarch64": ("cross-compiled, under QEMU; the tests of codec", on_aarch64),
     "service": ("the release build, inside services with the newest Asio and Boost.Asio", in_a_service),
 }

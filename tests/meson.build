@@ -3,7 +3,8 @@ test_environment = environment({'UBSAN_OPTIONS': 'print_stacktrace=1',
 test_environment.set('TSAN_OPTIONS', 'suppressions=' + meson.current_source_dir() / 'tsan.supp')
 boost_test = declare_dependency(
   compile_args: '-DBOOST_TEST_DYN_LINK',
-  dependencies: [dependency('boost', version: '>=1.81', modules: ['unit_test_framework']), private_headers])
+  dependencies: [dependency('boost', version: '>=1.81', modules: ['unit_test_framework']), private_headers,
+    headers['flatbuffers']])
 
 foreach folder : get_option('test_folders')
   if folder != 'tools/resp' or get_option('examples')

@@ -1,6 +1,6 @@
 # No shared library links this code, and it is faster without -fPIC.
 set(CMAKE_POSITION_INDEPENDENT_CODE OFF)
-link_libraries(libfmt::libfmt)
+link_libraries(phoenix_common)
 add_subdirectory(resp)
 add_subdirectory(resp/client)
 add_subdirectory(bench)

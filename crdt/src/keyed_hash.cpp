@@ -6,6 +6,8 @@
 
 namespace phoenix::crdt {
 
+static_assert(XXH_VERSION_NUMBER >= 800, "expected xxHash 0.8 or newer: older versions give other hashes");
+
 keyed_hash::keyed_hash(std::span<const std::byte> key) noexcept {
     static_assert(sizeof secret_ >= XXH3_SECRET_SIZE_MIN);
     std::uint64_t word = 0;

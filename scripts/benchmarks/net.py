@@ -61,8 +61,8 @@ def built_without_uring(folder):
     for parent in folder.parents:
         cache = parent / "CMakeCache.txt"
         if cache.exists():
-            option = re.search(r"^PHOENIX_URING:\w+=(.*)$", cache.read_text(), re.MULTILINE)
-            return option is not None and option[1].upper() in ("OFF", "0", "NO", "FALSE")
+            option = re.search(r"^PHOENIX_HAS_URING:\w+=(.*)$", cache.read_text(), re.MULTILINE)
+            return option is not None and option[1] == "0"
     return not (folder / "rival_uring").exists()
 
 

@@ -16,7 +16,7 @@ endfunction()
 
 phoenix_bench_program(rival_asio rival_asio.cpp phoenix_asio)
 if(PHOENIX_HAS_URING)
-  phoenix_bench_program(rival_uring rival_uring.c liburing::liburing)
+  phoenix_bench_program(rival_uring rival_uring.c phoenix_external::uring)
 endif()
 
 phoenix_bench_program(phoenix_bench_micro "phoenix_bench_micro.cpp;malloc_counter.c" phoenix::net)

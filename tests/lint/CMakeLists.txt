@@ -80,6 +80,11 @@ if(PHOENIX_INSTALL)
   set_tests_properties(lint/package lint/service PROPERTIES RESOURCE_LOCK installation TIMEOUT 900)
 endif()
 
+if(NOT CMAKE_CROSSCOMPILING)
+  phoenix_command_test(lint/configuring "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/configuring.py"
+    "${CMAKE_COMMAND}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
+endif()
+
 get_property(toolchain_tests DIRECTORY PROPERTY TESTS)
 list(REMOVE_ITEM toolchain_tests ${static_tests})
 set_tests_properties(${toolchain_tests} PROPERTIES LABELS toolchain)

@@ -1,5 +1,5 @@
 phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL OpenSSL::Crypto ZLIB::ZLIB
-  flatbuffers::headers phoenix::net_sim)
+  phoenix_flatbuffers phoenix::net_sim)
 target_sources(phoenix_tests_replication PRIVATE ../net/test_authority.cpp ../support/test_cluster.cpp)
 # A single batch would need too much memory.
 set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 34)

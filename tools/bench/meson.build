@@ -12,7 +12,7 @@ foreach file : ['page.css', 'page.html', 'words.js', 'model.js', 'drawing.js', '
 endforeach
 bench_sources += configure_file(input: 'report/page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
 tool_bench = static_library('tool_bench', bench_sources,
-  dependencies: [tool_resp_dep, tool_resp_client_dep, boost_headers, dependency('CLI11')])
+  dependencies: [tool_resp_dep, tool_resp_client_dep, boost_headers, headers['CLI11']])
 tool_bench_dep = declare_dependency(link_with: tool_bench, include_directories: tool_headers,
   dependencies: [tool_resp_dep, tool_resp_client_dep, boost_headers])
 phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: tool_bench_dep,

@@ -11,14 +11,14 @@ RUN cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
     && cd build/release/tools \
     && install -D -s -t /programs resp/phoenix-peer admin/phoenix-admin
 RUN install -D -m 644 -t /licences cmake/debian/copyright \
-    && for library in cli11 flatbuffers tomlplusplus xxhash; do \
+    && for library in cli11 flatbuffers fmt tomlplusplus xxhash; do \
         cp /usr/share/doc/lib$library-dev/copyright /licences/copyright.$library || exit; \
     done
 
 FROM debian:12-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libfmt9 liblz4-1 libsnappy1v5 libssl3 liburing2 libxxhash0 libzstd1 zlib1g \
+        liblz4-1 libsnappy1v5 libssl3 liburing2 libzstd1 zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 /var/lib/phoenix
 COPY --from=build /programs/ /usr/bin/

@@ -1,13 +1,11 @@
 # All sources except phoenix_peer.cpp form a library, which the tests link, too.
-find_package(CLI11 REQUIRED)
-find_package(Tomlplusplus MODULE REQUIRED)
 phoenix_sources(sources)
 list(REMOVE_ITEM sources phoenix_peer.cpp)
 add_library(tool_resp STATIC ${sources})
 phoenix_embed_page(tool_resp server/page page.html)
 target_include_directories(tool_resp PUBLIC "${PROJECT_SOURCE_DIR}/tools")
 target_link_libraries(tool_resp PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls
-  PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
+  PRIVATE phoenix_warnings phoenix_cli11 OpenSSL::Crypto phoenix_toml Boost::headers ZLIB::ZLIB)
 if(NOT CMAKE_UNITY_BUILD)
   target_precompile_headers(tool_resp PRIVATE pch/precompiled.hpp)
 endif()

@@ -7,11 +7,10 @@ foreach source : fs.read('sources.txt').strip().split('\n')
 endforeach
 peer_sources += configure_file(input: 'server/page/page.cpp.in', output: 'peer_page.cpp',
   configuration: {'page_html': fs.read('server/page/page.html')})
-# Only the headers of toml++ are used: Debian's shared library works with neither libc++ nor a cross-compiler.
-cxx.has_header('toml++/toml.h', required: true)
 tool_resp = static_library('tool_resp', peer_sources, include_directories: tool_headers,
-  dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), boost_headers, dependency('zlib')])
+  dependencies: [phoenix_common_dep, phoenix_replication_dep, phoenix_tls_dep, libcrypto, headers['CLI11'], boost_headers, dependency('zlib'),
+    headers['tomlplusplus']])
 tool_resp_dep = declare_dependency(link_with: tool_resp, include_directories: tool_headers,
-  dependencies: [phoenix_replication_dep, phoenix_tls_dep])
+  dependencies: [phoenix_common_dep, phoenix_replication_dep, phoenix_tls_dep])
 phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: tool_resp_dep,
   install: true, install_rpath: program_rpath)

@@ -2,8 +2,6 @@
 
 #include <phoenix/crdt/strings.hpp>
 
-// Inlined, because a call into the xxHash library would cost as much as hashing a short key.
-#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 namespace phoenix::crdt {

@@ -1,13 +1,18 @@
 #!/usr/bin/env python3
 """Builds the first program of the README in projects outside this tree, and runs two nodes of it. Too slow for CI.
 
+  try_outside.py installed      installs the libraries with CMake, and uses them by find_package and by pkg-config
   try_outside.py fetch          a CMake project that gets this repository's last commit with FetchContent
   try_outside.py meson          a Meson project that has it as a subproject
   try_outside.py shared         installs shared libraries with Meson. Also starts the installed programs
   try_outside.py debian BUILD   makes the Debian packages of a build, and installs them into a fresh root. There, it also
                                 starts the three peers of the operating guide. Needs root and debootstrap
 
-try_package.py covers find_package and pkg-config. CXX chooses the compiler of the first three.
+Nothing is optimized, to save time. CXX chooses the compiler, except for `debian`. With --conda FOLDER before the other
+arguments, the compiler, the tools and the libraries come from that environment of conda-forge. Create it with:
+
+  micromamba create -p FOLDER -c conda-forge cxx-compiler cmake ninja meson pkg-config asio fmt flatbuffers \\
+      libboost-devel xxhash openssl zlib lz4-c snappy zstd liburing cli11 tomlplusplus
 """
 
 import argparse
@@ -53,37 +58,58 @@ def run_isolated(script, *wrapper):
                timeout=120)
 
 
+def build_with_cmake(source, build, *options):
+    run("cmake", "-S", source, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", *options)
+    run("cmake", "--build", build, "--parallel", len(os.sched_getaffinity(0)))
+
+
+def try_pkg_config(work, libraries):
+    search = os.pathsep.join(filter(None, [f"{libraries}/pkgconfig", os.environ.get("PKG_CONFIG_PATH")]))
+    flags = run("pkg-config", "--cflags", "--libs", "phoenix_replication", env={**os.environ, "PKG_CONFIG_PATH": search})
+    if macros := re.findall(r"(?<!\S)-D(?!BOOST_)\S+", flags):
+        sys.exit(f"expected the pkg-config files to pass on no macro, found {macros}")
+    # With --as-needed, the program names only some of the shared libraries, and these must find the others.
+    run(os.environ.get("CXX", "c++"), "-std=c++20", work / "hits.cpp", "-o", work / "hits",
+        f"-Wl,--as-needed,-rpath,{libraries}", *flags.split(), *os.environ.get("LDFLAGS", "").split())
+    run_isolated(COUNT_TO_TWO.format(work / "hits"))
+
+
+def try_installed(work):
+    prefix = work / "prefix"
+    build_with_cmake(ROOT, work / "library", "-DPHOENIX_TESTS=OFF", "-DPHOENIX_EXAMPLES=OFF", "-DPHOENIX_BENCHMARKS=OFF",
+                     "-DCMAKE_INSTALL_LIBDIR=lib")
+    run("cmake", "--install", work / "library", "--prefix", prefix)
+    (work / "CMakeLists.txt").write_text(CMAKE_PROJECT.format("find_package(phoenix REQUIRED)"))
+    build_with_cmake(work, work / "build", f"-DCMAKE_PREFIX_PATH={prefix}")
+    run_isolated(COUNT_TO_TWO.format(work / "build/hits"))
+    try_pkg_config(work, prefix / "lib")
+
+
 def try_fetch(work):
     commit = run("git", "-C", ROOT, "rev-parse", "HEAD").strip()
     (work / "CMakeLists.txt").write_text(CMAKE_PROJECT.format(
         f"include(FetchContent)\nFetchContent_Declare(phoenix GIT_REPOSITORY {ROOT} GIT_TAG {commit})\n"
         "FetchContent_MakeAvailable(phoenix)"))
-    run("cmake", "-S", work, "-B", work / "build", "-G", "Ninja", "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128")
-    run("cmake", "--build", work / "build", "--parallel", len(os.sched_getaffinity(0)))
+    build_with_cmake(work, work / "build")
     run_isolated(COUNT_TO_TWO.format(work / "build/hits"))
 
 
 def try_meson(work):
     run("git", "clone", ROOT, work / "subprojects/phoenix")
     (work / "meson.build").write_text(MESON_PROJECT)
-    run("meson", "setup", work / "build", work, "--buildtype=plain", "--unity=on", "--unity-size=128")
+    run("meson", "setup", work / "build", work, "--buildtype=plain")
     run("ninja", "-C", work / "build", "-j", len(os.sched_getaffinity(0)), "hits")
     run_isolated(COUNT_TO_TWO.format(work / "build/hits"))
 
 
 def try_shared(work):
     build, prefix = work / "build", work / "prefix"
-    run("meson", "setup", build, ROOT, "--buildtype=plain", "--unity=on", "--unity-size=128", "--default-library=shared",
+    run("meson", "setup", build, ROOT, "--buildtype=plain", "--unity=on", "--unity-size=64", "--default-library=shared",
         f"--prefix={prefix}", "--libdir=lib64", "-Dtests=false", "-Dbenchmarks=false")
     run("ninja", "-C", build, "-j", len(os.sched_getaffinity(0)), "install")
     for program in ("peer", "bench", "admin"):
         run(prefix / f"bin/phoenix-{program}", "--help")
-    search = os.pathsep.join(filter(None, [f"{prefix}/lib64/pkgconfig", os.environ.get("PKG_CONFIG_PATH")]))
-    flags = run("pkg-config", "--cflags", "--libs", "phoenix_replication", env={**os.environ, "PKG_CONFIG_PATH": search})
-    # With --as-needed, the program names only some of the libraries, and these must find the others.
-    run(os.environ.get("CXX", "c++"), "-std=c++20", work / "hits.cpp", "-o", work / "hits",
-        f"-Wl,--as-needed,-rpath,{prefix}/lib64", *flags.split())
-    run_isolated(COUNT_TO_TWO.format(work / "hits"))
+    try_pkg_config(work, prefix / "lib64")
 
 
 def try_debian(work, build):
@@ -111,9 +137,17 @@ def try_debian(work, build):
         run_isolated(COUNT_TO_TWO.format(program), "chroot", root)
 
 
+def use_conda(prefix):
+    os.environ.update(PATH=f"{prefix}/bin:{os.environ['PATH']}", CC="gcc", CXX="g++", CMAKE_PREFIX_PATH=str(prefix),
+                      BOOST_ROOT=str(prefix), PKG_CONFIG_LIBDIR=f"{prefix}/lib/pkgconfig:{prefix}/share/pkgconfig",
+                      LDFLAGS=f"-L{prefix}/lib -Wl,-rpath,{prefix}/lib")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--conda", type=Path, metavar="FOLDER")
     ways = parser.add_subparsers(required=True)
+    ways.add_parser("installed").set_defaults(check=try_installed)
     ways.add_parser("fetch").set_defaults(check=try_fetch)
     ways.add_parser("meson").set_defaults(check=try_meson)
     ways.add_parser("shared").set_defaults(check=try_shared)
@@ -121,6 +155,8 @@ def main():
     debian.add_argument("build")
     debian.set_defaults(check=try_debian)
     arguments = vars(parser.parse_args())
+    if conda := arguments.pop("conda"):
+        use_conda(conda.resolve())
     with tempfile.TemporaryDirectory(prefix="phoenix-outside-") as folder:
         shutil.copy(ROOT / "examples/embed/hits.cpp", folder)
         arguments.pop("check")(Path(folder), **arguments)

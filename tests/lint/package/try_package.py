@@ -124,7 +124,7 @@ def try_net_only(options, build):
         f"-DCMAKE_CXX_COMPILER={options.compiler}")
     exported = "".join(path.read_text() for path in build.rglob("phoenix-targets.cmake"))
     libraries = sorted(set(re.findall(r"add_library\((phoenix::\w+) (?:STATIC|SHARED)", exported)))
-    if libraries != ["phoenix::net", "phoenix::net_sim", "phoenix::sim_runner"]:
+    if libraries != ["phoenix::common", "phoenix::net", "phoenix::net_sim", "phoenix::sim_runner"]:
         sys.exit(f"expected PHOENIX_NET_ONLY to install phoenix::net and its simulator, found {libraries}")
 
 

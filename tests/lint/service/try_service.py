@@ -47,9 +47,16 @@ class Service(unittest.TestCase):
     def test_dependencies_leak_symbols(self):
         """The linker cannot merge Phoenix's copy of a library of headers with that of the service."""
         symbols = run("nm", "--defined-only", "--extern-only", "--demangle", *self.prefix.rglob("libphoenix_*"))
-        shared = re.findall(r"^.*(?<![\w:])(?:asio_|(?:asio|flatbuffers|CLI)::|boost::(?!phoenix_)).*$", symbols, re.MULTILINE)
+        shared = re.findall(r"^.*(?<![\w:])(?:asio_|XXH|(?:asio|flatbuffers|fmt|CLI)::|boost::(?!phoenix_)).*$", symbols, re.MULTILINE)
         self.assertEqual(shared[:3], [], f"{len(shared)} symbols")
-        self.assertTrue("phoenix_asio::" in symbols)
+        self.assertTrue("phoenix_asio::" in symbols and "phoenix_fmt::" in symbols)
+
+    def test_service_has_newer_fmt(self):
+        """Phoenix takes neither fmt nor xxHash from the service's link line, which may have any version of them."""
+        needed = run("nm", "--undefined-only", "--demangle", *self.prefix.rglob("libphoenix_*"))
+        self.assertEqual(re.findall(r" U (?:XXH|.*(?<!\w)fmt::).*", needed)[:3], [])
+        files = [*self.prefix.rglob("*.pc"), *self.prefix.rglob("*.cmake")]
+        self.assertEqual([file.name for file in files if re.search("fmt|xxhash", file.read_text(), re.IGNORECASE)], [])
 
     def test_nodes_in_standalone_asio_and_in_boost_asio_replicate_a_counter(self):
         run("cmake", "--build", self.build, "--parallel", "1")

@@ -28,7 +28,7 @@ CONDA_PACKAGES = ["kubernetes-server=1.34.3", "kubernetes-node=1.34.3", "kuberne
 CONDA_PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl",
                   "etcd", "coredns"]
 NODE_PACKAGES = "buildah, containerd, containernetworking-plugins, iproute2, iptables, nftables, openssl, procps, runc"
-ADMIN_LIBRARIES = "libfmt9, libsnappy1v5, liburing2"
+ADMIN_LIBRARIES = "libsnappy1v5, liburing2"
 # No registry is needed: a minimal root stands in for the base image, and the given programs for the stage that compiles.
 BUILD_IMAGES = """export BUILDAH_ISOLATION=chroot
 mount --mkdir -t tmpfs images /var/lib/containers
