@@ -1,6 +1,7 @@
 #include <phoenix/crdt/explain.hpp>
 
 #include <phoenix/crdt/detail/causal_context.hpp>
+#include <phoenix/crdt/detail/float_mode.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -142,7 +143,8 @@ namespace {
 template <class Real>
 std::string shortest_text(Real number) {
     char digits[32];
-    const auto end = std::to_chars(std::begin(digits), std::end(digits), number);
+    const auto end =
+        detail::in_standard_mode([&] { return std::to_chars(std::begin(digits), std::end(digits), number); });
     std::string text(std::begin(digits), end.ptr);
     return text.find_first_of(".en") == std::string::npos ? text + ".0" : text;
 }

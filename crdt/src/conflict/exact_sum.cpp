@@ -26,12 +26,14 @@ exact_sum::exact_sum(std::int64_t whole) {
 }
 
 exact_sum::exact_sum(double real) {
-    while (real != 0) {
-        const int index = static_cast<int>(std::floor(std::ilogb(real) / double(digit_bits)));
-        const double digit = std::trunc(std::ldexp(real, -index * digit_bits));
-        digits_[static_cast<std::int8_t>(index)] = static_cast<std::int64_t>(digit);
-        real -= std::ldexp(digit, index * digit_bits);
-    }
+    crdt::detail::in_standard_mode([&] {
+        while (real != 0) {
+            const int index = static_cast<int>(std::floor(std::ilogb(real) / double(digit_bits)));
+            const double digit = std::trunc(std::ldexp(real, -index * digit_bits));
+            digits_[static_cast<std::int8_t>(index)] = static_cast<std::int64_t>(digit);
+            real -= std::ldexp(digit, index * digit_bits);
+        }
+    });
 }
 
 void exact_sum::add_digit(std::int8_t index, std::int64_t digit) {
@@ -71,11 +73,13 @@ exact_sum exact_sum::minus(const exact_sum& other) const {
 }
 
 double exact_sum::to_real() const {
-    double sum = 0;
-    for (const auto& [index, digit] : minus({})) {
-        sum += std::ldexp(static_cast<double>(digit), index * digit_bits);
-    }
-    return sum;
+    return crdt::detail::in_standard_mode([&] {
+        double sum = 0;
+        for (const auto& [index, digit] : minus({})) {
+            sum += std::ldexp(static_cast<double>(digit), index * digit_bits);
+        }
+        return sum;
+    });
 }
 
 bool exact_sum::has_fraction() const {

@@ -10,6 +10,11 @@
 
 namespace phoenix::crdt::conflict::detail {
 
+/// Stands for std::isfinite(). The linker may take that from a file with -ffast-math, where it always returns true.
+[[nodiscard]] inline bool is_finite(double real) noexcept {
+    return __builtin_isfinite(real) != 0;
+}
+
 class exact_sum {
 public:
     exact_sum() = default;

@@ -139,7 +139,7 @@ struct part_rule {
         const merge_plan* const plan = rule.plan.get();
         return plan != nullptr && plan->kinds.contains(held.what()) &&
                (!is_number(held.what()) || name.empty() || plan->counts_under_keys) &&
-               (held.what() != kind::real || std::isfinite(*held.as<double>()));
+               (held.what() != kind::real || is_finite(*held.as<double>()));
     }
 
     [[nodiscard]] part_rule for_key(const std::string& key) const {
@@ -222,7 +222,7 @@ private:
         });
         const double rounded = part.digits.to_real();
         if (is_real || part.digits.has_fraction()) {
-            if (!std::isfinite(rounded)) {
+            if (!is_finite(rounded)) {
                 add_conflict(part, rule, "expected a total within the range of double, found a larger one");
             }
             return rounded;
@@ -398,7 +398,7 @@ private:
             return 0;
         }
         // A real that stays as it was read must not change by the error of its rounding.
-        if (part.digits.to_real() != *next.as<double>()) {
+        if (!crdt::detail::same_value(part.digits.to_real(), *next.as<double>())) {
             write_number(part, path, exact_sum(*next.as<double>()));
         }
         return 0.0;

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/explain.hpp>
 
 #include "conflict/apportion.hpp"
+#include "conflict/exact_sum.hpp"
 
 #include <fmt/format.h>
 
@@ -36,7 +37,7 @@ std::uint64_t sum_of(std::uint64_t a, std::uint64_t b) {
 std::vector<std::uint64_t> widths(std::span<const double> edges) {
     // The distance between two large doubles can exceed the range of double. The scale is a power of two, so a fused
     // multiply-add, as on Arm, gives the same weights.
-    const double scale = std::isfinite(edges.back() - edges.front()) ? 1 : 0.5;
+    const double scale = detail::is_finite(edges.back() - edges.front()) ? 1 : 0.5;
     const double whole = edges.back() * scale - edges.front() * scale;
     std::vector<std::uint64_t> weights;
     for (std::size_t i = 1; i < edges.size(); ++i) {
@@ -81,6 +82,7 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
 
 /// Returns the counts that `grown` has gained since `ancestor`; nothing if it has lost counts or bounds.
 std::optional<metric_histogram> growth_of(const metric_histogram& grown, const metric_histogram& ancestor) {
+    const crdt::detail::float_mode_scope standard(0);
     if (!std::ranges::includes(grown.bounds, ancestor.bounds)) {
         return std::nullopt;
     }
@@ -162,6 +164,7 @@ std::optional<std::string> check_metric(const metric* before, const metric& afte
 using layer_id = std::pair<std::uint64_t, std::vector<double>>;
 
 metric_histogram sum_of_layers(const value& layers) {
+    const crdt::detail::float_mode_scope standard(0);
     std::vector<metric_histogram> all;
     for (const auto& [id, counts] : detail::entries_of(&layers)) {
         metric_histogram& layer =
@@ -241,13 +244,14 @@ metric metric_from_value(const value& stored) {
 } // namespace
 
 void metric_histogram::validate() const {
+    const crdt::detail::float_mode_scope standard(0);
     if (counts.size() != bounds.size() + 1) {
         throw_error(errc::invalid_operation,
                     fmt::format("metric_histogram: expected {} counts for {} bounds, found {}",
                                 bounds.size() + 1, bounds.size(), counts.size()));
     }
     for (std::size_t i = 0; i < bounds.size(); ++i) {
-        if (!std::isfinite(bounds[i]) || (i > 0 && !(bounds[i - 1] < bounds[i]))) {
+        if (!detail::is_finite(bounds[i]) || (i > 0 && !(bounds[i - 1] < bounds[i]))) {
             throw_error(
                 errc::invalid_operation,
                 fmt::format(
@@ -325,6 +329,7 @@ std::string to_string(const metric& shown) {
 }
 
 metric_histogram split(const metric_histogram& from, std::span<const double> bounds) {
+    const crdt::detail::float_mode_scope standard(0);
     if (!std::ranges::includes(bounds, from.bounds)) {
         throw_error(errc::invalid_operation,
                     "split: expected bounds that include all bounds of the histogram");
@@ -348,6 +353,7 @@ metric_histogram split(const metric_histogram& from, std::span<const double> bou
 }
 
 metric_histogram merged(std::span<const metric_histogram> all) {
+    const crdt::detail::float_mode_scope standard(0);
     std::set<double> bounds;
     for (const metric_histogram& each : all) {
         each.validate();

@@ -95,10 +95,13 @@ said sum(const fork<std::int64_t>& counts) {
 
 said sum(const fork<double>& counts) {
     const double before = counts.ancestor != nullptr ? *counts.ancestor : 0;
-    double total = before;
-    for (const double* const each : counts.siblings) {
-        total += *each - before;
-    }
+    const double total = crdt::detail::in_standard_mode([&] {
+        double so_far = before;
+        for (const double* const each : counts.siblings) {
+            so_far += *each - before;
+        }
+        return so_far;
+    });
     return said::resolved(total, reason_of(counts));
 }
 

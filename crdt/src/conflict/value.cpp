@@ -69,7 +69,12 @@ std::strong_ordering operator<=>(const value& a, const value& b) noexcept {
         [&]<class T>(const T& mine) -> std::strong_ordering {
             const T& theirs = *std::get_if<T>(&b.held_);
             if constexpr (std::same_as<T, double>) {
-                return std::strong_order(mine, theirs);
+                // The order of std::strong_order, which may compare the numbers, and then depends on the thread's mode.
+                const auto rank = [](double real) {
+                    const auto bits = std::bit_cast<std::int64_t>(real);
+                    return bits < 0 ? bits ^ INT64_MAX : bits;
+                };
+                return rank(mine) <=> rank(theirs);
             } else if constexpr (requires { mine->begin(); }) {
                 return mine == theirs ? std::strong_ordering::equal : *mine <=> *theirs;
             } else {

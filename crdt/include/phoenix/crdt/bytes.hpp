@@ -10,7 +10,7 @@
 // repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
 // Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
 // written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
-// are written in sorted order, so even the keys of unordered ones need operator<. See also memberwise.hpp,
+// are written in sorted order, so even the keys of unordered ones need operator<. See also
 // memberwise.hpp and encoded.hpp. Your own classes need:
 //
 //   void write(byte_writer&) const;
@@ -20,11 +20,15 @@
 // string. Use unsigned char, which has the same encoding. The compiler cannot check a class with its own write() and
 // read(): make sure that its operator< compares no plain char.
 //
+// No floating-point mode or flag, such as -ffast-math, changes the bytes, or the order of keys. But a class that declares
+// is_canonical is compared as it is, so it must not compare floating-point numbers.
+//
 // Invalid bytes throw decode_error. Memory use is proportional to the input size, even if the input has forged lengths.
 #pragma once
 
 #include <phoenix/crdt/byte_stream.hpp>
 #include <phoenix/crdt/detail/compact_dot.hpp>
+#include <phoenix/crdt/detail/float_mode.hpp>
 #include <phoenix/crdt/detail/portable_order.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/replica.hpp>
@@ -40,6 +44,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <type_traits>
 #include <utility>
@@ -144,24 +149,33 @@ template <std::floating_point T>
 struct value_bytes<T> {
     using bits = std::conditional_t<sizeof(T) == 4, std::uint32_t, std::uint64_t>;
 
-    /// Returns one bit pattern for both zeros, and one for all NaNs.
-    [[nodiscard]] static bits canonical(T value) noexcept {
-        if (value != value) {
-            return std::bit_cast<bits>(std::numeric_limits<T>::quiet_NaN());
-        }
-        return value == T(0) ? bits(0) : std::bit_cast<bits>(value);
+    static constexpr auto nan = static_cast<bits>(sizeof(T) == 4 ? 0x7fc0'0000 : 0x7ff8'0000'0000'0000);
+
+    /// Returns one bit pattern for both zeros, and one for all NaNs. Compares no floating-point numbers, since the result
+    /// of that depends on the compiler's flags and on the mode of the thread.
+    [[nodiscard]] static bits canonical(const T& value) noexcept {
+        auto raw = std::bit_cast<bits>(value);
+        // With -ffast-math, clang would recognize the test for NaN, and remove it.
+        asm("" : "+r"(raw));
+        return canonical_bits(raw);
     }
 
-    static void write(byte_writer& out, T value) { out.write_fixed64(canonical(value)); }
+    static void write(byte_writer& out, const T& value) { out.write_fixed64(canonical(value)); }
 
     static T read(byte_reader& in) {
         const std::size_t at = in.position();
         const std::uint64_t raw = in.read_fixed64();
-        const T value = std::bit_cast<T>(static_cast<bits>(raw));
-        if (raw != canonical(value)) {
+        if (raw != canonical_bits(static_cast<bits>(raw))) {
             byte_reader::fail_at(at, "the canonical form of a floating-point number");
         }
-        return value;
+        return std::bit_cast<T>(static_cast<bits>(raw));
+    }
+
+private:
+    [[nodiscard]] static bits canonical_bits(bits raw) noexcept {
+        constexpr auto infinity = static_cast<bits>(sizeof(T) == 4 ? 0x7f80'0000 : 0x7ff0'0000'0000'0000);
+        const bits magnitude = raw & (~bits(0) >> 1);
+        return magnitude > infinity ? nan : magnitude == 0 ? 0 : raw;
     }
 };
 
@@ -306,6 +320,108 @@ struct value_bytes<std::array<T, N>> {
 
 namespace detail {
 
+template <class T>
+concept declared_canonical = T::is_canonical;
+
+template <class T>
+concept memberwise_struct = T::is_memberwise && !has_byte_members<T>;
+
+template <class T>
+[[nodiscard]] constexpr bool is_canonical() noexcept {
+    if constexpr (std::is_scalar_v<T> || declared_canonical<T> || declared_canonical<value_bytes<T>>) {
+        return true;
+    } else if constexpr (memberwise_struct<T> || has_byte_members<T>) {
+        return false;
+    } else {
+        return []<class... Parts>(part_list<Parts...> /*parts*/) {
+            return sizeof...(Parts) > 0 && (is_canonical<std::remove_cv_t<Parts>>() && ...);
+        }(compared_parts<T>());
+    }
+}
+
+/// Returns true if T has a floating-point part, or is a class that may hide one. `Enclosing` ends the search in a type
+/// that contains itself.
+template <class T, class... Enclosing, class... Parts>
+[[nodiscard]] constexpr bool finds_floats(part_list<Parts...> /*parts*/) noexcept {
+    if constexpr (std::is_same_v<T, std::string_view> || (std::is_same_v<T, Enclosing> || ...)) {
+        return false;
+    } else if constexpr (sizeof...(Parts) > 0) {
+        return (finds_floats<std::remove_cvref_t<Parts>, T, Enclosing...>(
+                    compared_parts<std::remove_cvref_t<Parts>>()) ||
+                ...);
+    } else {
+        return std::is_floating_point_v<T> || !is_canonical<T>();
+    }
+}
+
+template <class T>
+concept may_hold_floats = finds_floats<void>(part_list<T>());
+
+/// Returns function(), which compares or hashes values of type T. The result is the same in each floating-point mode.
+template <class T, class Function>
+auto comparing(Function function) {
+    if constexpr (may_hold_floats<T>) {
+        return in_standard_mode(function);
+    } else {
+        return function();
+    }
+}
+
+/// Like `Compare`, for a Key and anything that is comparable with it, but the same in each floating-point mode.
+template <class Key, class Compare>
+struct key_compare {
+    using is_transparent = void;
+
+    template <class A, class B>
+    [[nodiscard]] bool operator()(const A& a, const B& b) const {
+        if constexpr (may_hold_floats<Key>) {
+            return in_standard_mode([&]() -> bool { return Compare()(a, b); });
+        } else {
+            return Compare()(a, b);
+        }
+    }
+};
+
+template <class Key>
+using key_less = key_compare<Key, std::less<>>;
+
+template <class Key>
+using key_equal = key_compare<Key, std::equal_to<>>;
+
+/// False if the value is or contains NaN, which is not equal to itself and so can be neither found nor joined.
+template <class T>
+[[nodiscard]] bool is_ordered(const T& value) {
+    if constexpr (!may_hold_floats<T>) {
+        return true;
+    } else if constexpr (std::floating_point<T>) {
+        return value_bytes<T>::canonical(value) != value_bytes<T>::nan;
+    } else if constexpr (memberwise_struct<T>) {
+        bool all = true;
+        value_bytes<T>::for_each_member(value,
+                                        [&](const auto& each) { all = all && detail::is_ordered(each); });
+        return all;
+    } else if constexpr (std::derived_from<compared_parts<T>, part_list<>>) {
+        if constexpr (std::equality_comparable<T>) {
+            return std::equal_to<>()(value, value);
+        } else {
+            return true;
+        }
+    } else if constexpr (requires { value.begin(); }) {
+        return std::all_of(value.begin(), value.end(),
+                           [](const auto& each) { return detail::is_ordered(each); });
+    } else if constexpr (requires { value.has_value(); }) {
+        return !value || detail::is_ordered(*value);
+    } else if constexpr (requires { value.index(); }) {
+        return std::visit([](const auto& held) { return detail::is_ordered(held); }, value);
+    } else if constexpr (requires { value.count(); }) {
+        return detail::is_ordered(value.count());
+    } else if constexpr (requires { value.time_since_epoch(); }) {
+        return detail::is_ordered(value.time_since_epoch());
+    } else {
+        return std::apply([](const auto&... each) { return (detail::is_ordered(each) && ...); }, value);
+    }
+}
+
 /// True for std::set and std::map in ascending order. Tests for member types, to avoid including <set> and <map>.
 template <class T>
 concept ordered_container = requires { typename T::insert_return_type; } &&
@@ -340,10 +456,11 @@ void for_each_ascending(const Container& entries, Visit visit) {
             sorted.push_back(&each);
         }
         std::sort(sorted.begin(), sorted.end(), [](const auto* a, const auto* b) {
+            const key_less<typename Container::key_type> less;
             if constexpr (requires { typename Container::mapped_type; }) {
-                return a->first < b->first;
+                return less(a->first, b->first);
             } else {
-                return *a < *b;
+                return less(*a, *b);
             }
         });
         for (const auto* each : sorted) {
@@ -361,10 +478,11 @@ template <class Container, class Key, class ReadEntry>
     for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
         const std::size_t at = in.position();
         Key key = read_value<Key>(in);
-        if (!(key == key) || (previous != nullptr && !(*previous < key))) {
+        if (!detail::is_ordered(key) || (previous != nullptr && !key_less<Key>()(*previous, key))) {
             byte_reader::fail_at(at, "keys in ascending order, each once");
         }
-        previous = &read_entry(made, std::move(key));
+        // The container compares the keys, too.
+        previous = comparing<Key>([&] { return &read_entry(made, std::move(key)); });
     }
     return made;
 }
@@ -438,25 +556,6 @@ private:
 
 namespace detail {
 
-template <class T>
-concept declared_canonical = T::is_canonical;
-
-template <class T>
-concept memberwise_struct = T::is_memberwise && !has_byte_members<T>;
-
-template <class T>
-[[nodiscard]] constexpr bool is_canonical() noexcept {
-    if constexpr (std::is_scalar_v<T> || declared_canonical<T> || declared_canonical<value_bytes<T>>) {
-        return true;
-    } else if constexpr (memberwise_struct<T> || has_byte_members<T>) {
-        return false;
-    } else {
-        return []<class... Parts>(part_list<Parts...> /*parts*/) {
-            return sizeof...(Parts) > 0 && (is_canonical<std::remove_cv_t<Parts>>() && ...);
-        }(compared_parts<T>());
-    }
-}
-
 /// Defined in convert.hpp.
 template <class... Functions>
 class converter;
@@ -487,6 +586,21 @@ template <class T>
     byte_writer out;
     write_marked(out, value);
     return out.take();
+}
+
+/// Like ==, but compares bytes if there is no such operator, or if it may compare floating-point numbers. So NaN is the
+/// same as itself, and no subnormal number is the same as zero.
+template <class T>
+[[nodiscard]] bool same_value(const T& a, const T& b) {
+    if constexpr (!byte_value<T>) {
+        return a == b;
+    } else if constexpr (std::floating_point<T>) {
+        return value_bytes<T>::canonical(a) == value_bytes<T>::canonical(b);
+    } else if constexpr (may_hold_floats<T> || !std::equality_comparable<T>) {
+        return own_bytes(a) == own_bytes(b);
+    } else {
+        return a == b;
+    }
 }
 
 } // namespace detail

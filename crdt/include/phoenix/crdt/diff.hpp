@@ -37,15 +37,13 @@ concept character =
     std::same_as<Value, char> || std::same_as<Value, char8_t> || std::same_as<Value, char16_t> ||
     std::same_as<Value, char32_t> || std::same_as<Value, wchar_t>;
 
-/// Like ==, but compares the bytes of values that have no such operator or, like NaN, do not equal themselves.
+/// Like same_value(), but a state is compared by its own ==.
 template <class Value>
 [[nodiscard]] bool looks_same(const Value& a, const Value& b) {
-    if constexpr (!std::equality_comparable<Value>) {
-        return encode(a) == encode(b);
-    } else if constexpr (byte_value<Value> && !lattice<Value>) {
-        return a == b || (!std::equal_to<>()(a, a) && encode(a) == encode(b));
+    if constexpr (lattice<Value>) {
+        return comparing<Value>([&]() -> bool { return a == b; });
     } else {
-        return a == b;
+        return detail::same_value(a, b);
     }
 }
 
@@ -150,7 +148,7 @@ void finish_set(set_diff<Element>& changes, const Set& after) {
     std::erase_if(changes.removed, [&](const Element& each) { return after.contains(each); });
     for (auto* list : {&changes.added, &changes.removed}) {
         list->shrink_to_fit();
-        std::sort(list->begin(), list->end());
+        std::sort(list->begin(), list->end(), key_less<Element>());
     }
 }
 
@@ -183,7 +181,7 @@ void add_entry(map_diff<Key, Value>& changes, const Key& key, Before before, Aft
 template <class MapDiff>
 void sort_by_key(MapDiff& changes) {
     const auto by_key = [](const auto& a, const auto& b) {
-        return a.key < b.key;
+        return key_less<decltype(a.key)>()(a.key, b.key);
     };
     std::sort(changes.added.begin(), changes.added.end(), by_key);
     std::sort(changes.removed.begin(), changes.removed.end(), by_key);

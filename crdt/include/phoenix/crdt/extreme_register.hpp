@@ -64,7 +64,7 @@ public:
     }
 
     [[nodiscard]] bool leq(const extreme_register& theirs) const {
-        return !value_ || (theirs.value_ && !Better()(*value_, *theirs.value_));
+        return !value_ || (theirs.value_ && !detail::key_compare<Value, Better>()(*value_, *theirs.value_));
     }
 
     [[nodiscard]] bool is_bottom() const noexcept { return !value_; }
@@ -92,7 +92,9 @@ public:
         }
     }
 
-    friend bool operator==(const extreme_register&, const extreme_register&) = default;
+    friend bool operator==(const extreme_register& a, const extreme_register& b) {
+        return detail::key_equal<Value>()(a.value_, b.value_);
+    }
 
     void write(byte_writer& out) const { write_value(out, value_); }
 

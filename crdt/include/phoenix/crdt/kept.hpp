@@ -70,11 +70,7 @@ public:
         if (!a.bytes_.empty() || !b.bytes_.empty()) {
             return a.bytes_ == b.bytes_;
         }
-        if constexpr (std::equality_comparable<Value>) {
-            return a.value_ == b.value_;
-        } else {
-            return encode(a) == encode(b);
-        }
+        return detail::same_value(a.value_, b.value_);
     }
 
     void write(byte_writer& out) const { bytes_.write(out, value_); }

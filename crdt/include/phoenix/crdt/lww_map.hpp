@@ -457,7 +457,7 @@ private:
     [[nodiscard]] static std::strong_ordering compare(const entry& a, const entry& b) {
         const auto by_stamp =
             compare_writes<Bias>(a.stamp, a.value.has_value(), b.stamp, b.value.has_value());
-        if (by_stamp != 0 || !a.value || *a.value == *b.value) {
+        if (by_stamp != 0 || !a.value || detail::same_value(*a.value, *b.value)) {
             return by_stamp;
         }
         return detail::compare_values(*a.value, *b.value);

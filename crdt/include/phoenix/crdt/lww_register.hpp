@@ -169,7 +169,7 @@ public:
         if (!value_ || !theirs.value_) {
             return theirs.is_tombstone_;
         }
-        return (bytes_ == theirs.bytes_ && *value_ == *theirs.value_) ||
+        return (bytes_ == theirs.bytes_ && detail::same_value(*value_, *theirs.value_)) ||
                detail::compare_values(slot(), theirs.slot()) <= 0;
     }
 

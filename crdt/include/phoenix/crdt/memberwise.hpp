@@ -41,6 +41,12 @@ namespace phoenix::crdt {
 // Only the count is written, so another unit makes another type. Name the unit: that of system_clock::time_point
 // depends on the standard library.
 
+template <class Count, class Period>
+struct detail::compared_parts<std::chrono::duration<Count, Period>> : part_list<Count> {};
+
+template <class Clock, class Duration>
+struct detail::compared_parts<std::chrono::time_point<Clock, Duration>> : part_list<Duration> {};
+
 template <byte_value Count, class Period>
 struct value_bytes<std::chrono::duration<Count, Period>> {
     using duration = std::chrono::duration<Count, Period>;

@@ -636,7 +636,7 @@ struct pure_set_policy {
                 if constexpr (std::is_same_v<What, typename operations::clear>) {
                     return true;
                 } else {
-                    return each.element == element;
+                    return detail::key_equal<Element>()(each.element, element);
                 }
             },
             fresh);
@@ -654,7 +654,8 @@ struct pure_set_policy {
     [[nodiscard]] static std::set<Element> eval(const operation_log<pure_set_policy>& log) {
         std::set<Element> elements;
         for (const auto& [d, entry] : log.operations()) {
-            elements.insert(std::get<typename operations::add>(entry.what).element);
+            const Element& element = std::get<typename operations::add>(entry.what).element;
+            detail::comparing<Element>([&] { elements.insert(element); });
         }
         return elements;
     }

@@ -303,7 +303,7 @@ public:
 private:
     template <class Type>
     struct groups {
-        std::map<Target, std::vector<typename Type::operation>> by_target;
+        std::map<Target, std::vector<typename Type::operation>, detail::key_less<Target>> by_target;
     };
 
     template <class Type>

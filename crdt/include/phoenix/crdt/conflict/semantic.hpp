@@ -79,7 +79,8 @@ public:
 
     template <std::floating_point Number>
     value(Number number) noexcept
-        : held_(std::bit_cast<double>(value_bytes<double>::canonical(static_cast<double>(number)))) {}
+        : held_(std::bit_cast<double>(value_bytes<double>::canonical(
+              crdt::detail::in_standard_mode([&] { return static_cast<double>(number); })))) {}
 
     value(std::string text) noexcept : held_(std::move(text)) {}
 

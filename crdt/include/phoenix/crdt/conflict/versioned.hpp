@@ -70,7 +70,9 @@ template <class Value>
 template <class Value>
 [[nodiscard]] bool in_conflict(const causal_register<Value>& stored) {
     const Value* const shown = stored.value();
-    return std::ranges::any_of(stored.siblings(), [&](const auto& each) { return !(each.value == *shown); });
+    return std::ranges::any_of(stored.siblings(), [&](const auto& each) {
+        return !crdt::detail::same_value<Value>(each.value, *shown);
+    });
 }
 
 /// Replaces the resolved siblings by the resolution and returns the change. Does nothing if these siblings are gone.

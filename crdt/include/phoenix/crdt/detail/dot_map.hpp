@@ -353,7 +353,7 @@ public:
         for (; left > 0; --left) {
             const std::size_t at = in.position();
             Key key = read_ordered<Key>(in);
-            if (previous != nullptr && !(*previous < key)) {
+            if (previous != nullptr && !key_less<Key>()(*previous, key)) {
                 byte_reader::fail_at(at, "keys in ascending order, each once");
             }
             Store store = Store::read(in, context);

@@ -386,7 +386,8 @@ private:
         ~tables();
 
         [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key, std::uint64_t hash) const {
-            return by_key.find(hash, [&](std::uint32_t index) { return entries[index].key == key; });
+            return by_key.find(
+                hash, [&](std::uint32_t index) { return key_equal<Key>()(entries[index].key, key); });
         }
 
         void insert_dot(compact_dot d, std::uint32_t index) noexcept {
@@ -469,7 +470,7 @@ private:
     [[nodiscard]] std::uint32_t find_among_few(sought<Key> key) const {
         const std::span<const entry> all = few_;
         for (std::uint32_t index = 0; index < all.size(); ++index) {
-            if (all[index].key == key) {
+            if (key_equal<Key>()(all[index].key, key)) {
                 return index;
             }
         }

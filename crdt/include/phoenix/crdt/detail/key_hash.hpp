@@ -47,7 +47,7 @@ struct key_hash {
         } else if constexpr (std::is_same_v<sought<Key>, std::string_view>) {
             return hash_text(key);
         } else {
-            return mix(std::hash<std::remove_cvref_t<sought<Key>>>()(key));
+            return mix(comparing<Key>([&] { return std::hash<Key>()(key); }));
         }
     }
 };

@@ -56,11 +56,17 @@ class key_table {
     struct equal {
         using is_transparent = void;
 
-        [[nodiscard]] bool operator()(const Entry& a, const Entry& b) const { return key_of(a) == key_of(b); }
+        [[nodiscard]] bool operator()(const Entry& a, const Entry& b) const {
+            return key_equal<Key>()(key_of(a), key_of(b));
+        }
 
-        [[nodiscard]] bool operator()(const wanted& a, const Entry& b) const { return a.key == key_of(b); }
+        [[nodiscard]] bool operator()(const wanted& a, const Entry& b) const {
+            return key_equal<Key>()(a.key, key_of(b));
+        }
 
-        [[nodiscard]] bool operator()(const Entry& a, const wanted& b) const { return key_of(a) == b.key; }
+        [[nodiscard]] bool operator()(const Entry& a, const wanted& b) const {
+            return key_equal<Key>()(key_of(a), b.key);
+        }
     };
 
     using table = boost::unordered_flat_set<Entry, hash, equal>;
@@ -173,7 +179,7 @@ public:
 
     [[nodiscard]] const Entry* find(sought<Key> key) const {
         if (!many_) {
-            return only_ && key_of(*only_) == key ? &*only_ : nullptr;
+            return only_ && key_equal<Key>()(key_of(*only_), key) ? &*only_ : nullptr;
         }
         const wanted probe(key);
         const table& in = many_->segments.of(upper_half(probe.hashed));
@@ -205,7 +211,7 @@ public:
             if (!only_) {
                 return {only_.emplace(added), true};
             }
-            if (key_of(*only_) == key_of(added)) {
+            if (key_equal<Key>()(key_of(*only_), key_of(added))) {
                 return {*only_, false};
             }
             reserve(2);

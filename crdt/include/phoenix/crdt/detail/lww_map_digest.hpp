@@ -55,8 +55,8 @@ struct lww_map_digest {
     entry_hashes hashes;
 
     [[nodiscard]] const write_mark* find(const Key& key) const {
-        const auto found = std::ranges::lower_bound(marks, key, {}, &write_mark::key);
-        return found != marks.end() && found->key == key ? &*found : nullptr;
+        const auto found = std::ranges::lower_bound(marks, key, detail::key_less<Key>(), &write_mark::key);
+        return found != marks.end() && detail::key_equal<Key>()(found->key, key) ? &*found : nullptr;
     }
 
     friend bool operator==(const lww_map_digest&, const lww_map_digest&) = default;

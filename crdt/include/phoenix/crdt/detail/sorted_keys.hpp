@@ -18,19 +18,9 @@
 
 namespace phoenix::crdt::detail {
 
-/// False for NaN, which is not equal to itself and so can be neither found nor joined.
-template <class Value>
-[[nodiscard]] bool is_ordered(const Value& value) noexcept {
-    if constexpr (std::floating_point<Value>) {
-        return value == value;
-    } else {
-        return true;
-    }
-}
-
 template <class Value>
 void expect_ordered(const char* call, const Value& value) {
-    if (!is_ordered(value)) {
+    if (!detail::is_ordered(value)) {
         throw_error(errc::invalid_operation, std::string(call) + ": expected a number, found NaN");
     }
 }
@@ -39,7 +29,7 @@ template <class Value>
 [[nodiscard]] Value read_ordered(byte_reader& in) {
     const std::size_t at = in.position();
     Value value = read_value<Value>(in);
-    if (!is_ordered(value)) {
+    if (!detail::is_ordered(value)) {
         byte_reader::fail_at(at, "a number, found NaN");
     }
     return value;
@@ -53,7 +43,7 @@ public:
     [[nodiscard]] const Key& next(byte_reader& in) {
         const std::size_t at = in.position();
         Key key = read_ordered<Key>(in);
-        if (previous_ && !(*previous_ < key)) {
+        if (previous_ && !key_less<Key>()(*previous_, key)) {
             byte_reader::fail_at(at, "keys in ascending order, each once");
         }
         return previous_.emplace(std::move(key));
@@ -146,7 +136,8 @@ template <class Table, class KeyOf>
             return sorted;
         }
     }
-    std::ranges::sort(sorted, [&](const entry* a, const entry* b) { return key(*a) < key(*b); });
+    std::ranges::sort(sorted,
+                      [&](const entry* a, const entry* b) { return key_less<key_type>()(key(*a), key(*b)); });
     return sorted;
 }
 

@@ -50,12 +50,6 @@ template <byte_value Value>
                                                         second.bytes().begin(), second.bytes().end());
 }
 
-/// True if the values are equal or have the same bytes. A NaN is thus the same as itself.
-template <byte_value Value>
-[[nodiscard]] bool same_value(const Value& a, const Value& b) {
-    return a == b || compare_values(a, b) == std::strong_ordering::equal;
-}
-
 } // namespace detail
 
 } // namespace phoenix::crdt

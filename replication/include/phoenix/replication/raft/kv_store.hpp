@@ -59,7 +59,8 @@ template <class Key, class Value>
 class snapshot_map {
     static_assert(crdt::detail::expect_portable_order<Key>());
 
-    using entries = std::map<Key, Value, std::less<>>;
+    using key_less = crdt::detail::key_less<Key>;
+    using entries = std::map<Key, Value, key_less>;
 
 public:
     snapshot_map() = default;
@@ -91,7 +92,7 @@ public:
     template <class Like>
     Value& edit(const Like& key) {
         auto index = entries_.lower_bound(key);
-        const bool is_new = index == entries_.end() || key < index->first;
+        const bool is_new = index == entries_.end() || key_less()(key, index->first);
         if (is_new) {
             index = entries_.emplace_hint(index, Key(key), Value());
         }
@@ -143,7 +144,7 @@ private:
 
         /// `value` is null if the key did not exist.
         void preserve(const Key& key, const Value* value) {
-            if ((!passed_ || *passed_ < key) && !before_.contains(key)) {
+            if ((!passed_ || key_less()(*passed_, key)) && !before_.contains(key)) {
                 before_.emplace(key, value != nullptr ? std::optional(*value) : std::nullopt);
             }
         }
@@ -160,14 +161,15 @@ private:
             const auto end = map_.entries_.end();
             auto present = passed_ ? map_.entries_.upper_bound(*passed_) : map_.entries_.begin();
             while (out.size() < snapshot_part_bytes && (present != end || !before_.empty())) {
-                if (before_.empty() || (present != end && present->first < before_.begin()->first)) {
+                if (before_.empty() ||
+                    (present != end && key_less()(present->first, before_.begin()->first))) {
                     write(out, present->first, &present->second);
                     ++present;
                     continue;
                 }
                 const auto old = before_.extract(before_.begin());
                 write(out, old.key(), old.mapped() ? &*old.mapped() : nullptr);
-                if (present != end && !(old.key() < present->first)) {
+                if (present != end && !key_less()(old.key(), present->first)) {
                     ++present;
                 }
             }
@@ -186,7 +188,7 @@ private:
         /// The last key that was written or skipped.
         std::optional<Key> passed_;
         /// The original values of the changed keys after `passed_`; nullopt for keys that did not exist.
-        std::map<Key, std::optional<Value>> before_;
+        std::map<Key, std::optional<Value>, key_less> before_;
     };
 
     void preserve(const Key& key, const Value* value) {
