@@ -81,7 +81,8 @@ if get_option('default_library') != 'static'
   program_rpath = '$ORIGIN' / run_command(python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))',
     get_option('prefix') / get_option('libdir'), get_option('prefix') / get_option('bindir'), check: true).stdout().strip()
 endif
-phoenix_options = declare_dependency(include_directories: 'common/include')
+subdir('common/include/phoenix/detail')
+phoenix_options = declare_dependency(include_directories: 'common/include', sources: library_facts)
 subdir('common')
 
 folders = ['net', 'codec', 'crdt', 'replication']
@@ -89,7 +90,9 @@ folders = ['net', 'codec', 'crdt', 'replication']
 private_headers = []
 foreach folder : folders
   own_public = declare_dependency(include_directories: folder / 'include', dependencies: phoenix_options)
-  own_private = declare_dependency(include_directories: folder / 'src', dependencies: [own_public, phoenix_common_dep])
+  # All replicas must compute the same numbers, whatever flags a parent project has.
+  own_private = declare_dependency(include_directories: folder / 'src', dependencies: [own_public, phoenix_common_dep],
+    compile_args: ['-fno-fast-math', '-ffp-contract=off'])
   private_headers += declare_dependency(include_directories: folder / 'src')
   subdir(folder)
 endforeach
@@ -114,7 +117,7 @@ endforeach
 # Installs the public headers as <phoenix/net/...>, and pkg-config files.
 foreach folder : ['common'] + folders
   install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'),
-    exclude_files: 'codec/detail/generated/meson.build')
+    exclude_files: ['detail/meson.build', 'codec/detail/generated/meson.build'])
 endforeach
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
 # python3 check_coroutines.py FILE...

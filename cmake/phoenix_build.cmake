@@ -98,6 +98,23 @@ if(PHOENIX_FUZZERS)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
+# Generates <phoenix/detail/library_facts.hpp>: see library_facts.cpp. A target takes the options that are set when it is
+# added, so this must follow all calls of add_compile_options().
+get_property(is_multi_config GLOBAL PROPERTY GENERATOR_IS_MULTI_CONFIG)
+set(facts_folder "${PROJECT_BINARY_DIR}/common/include$<${is_multi_config}:/$<CONFIG>>")
+set(PHOENIX_LIBRARY_FACTS "${facts_folder}/phoenix/detail/library_facts.hpp")
+add_library(phoenix_facts_probe OBJECT common/library_facts.cpp)
+target_include_directories(phoenix_facts_probe PRIVATE common/include)
+target_compile_options(phoenix_facts_probe PRIVATE -fno-lto)
+add_custom_command(OUTPUT "${PHOENIX_LIBRARY_FACTS}" VERBATIM
+  COMMAND "${CMAKE_COMMAND}" -E make_directory "${facts_folder}/phoenix/detail"
+  COMMAND grep -a "^#define PHOENIX_LIBRARY_" "$<TARGET_OBJECTS:phoenix_facts_probe>" > "${PHOENIX_LIBRARY_FACTS}"
+  DEPENDS phoenix_facts_probe "$<TARGET_OBJECTS:phoenix_facts_probe>"
+  COMMENT "Recording the compiler and its flags")
+add_custom_target(phoenix_facts DEPENDS "${PHOENIX_LIBRARY_FACTS}")
+add_dependencies(phoenix_options phoenix_facts)
+target_include_directories(phoenix_options INTERFACE "$<BUILD_INTERFACE:${facts_folder}>")
+
 # phoenix_sources(OUT [FOLDER]): sets OUT to the sources listed in the sources.txt of this folder, or of a subfolder. Meson
 # reads the same file, and scripts/format keeps it up to date. Builds without io_uring skip its driver.
 function(phoenix_sources out)
@@ -125,6 +142,8 @@ function(phoenix_library name)
     PRIVATE "${PHOENIX_LIBRARY_DIR}/src")
   # With these, the linker's --gc-sections can drop single functions.
   target_compile_options(phoenix_${name} PRIVATE -ffunction-sections -fdata-sections)
+  # All replicas must compute the same numbers, whatever flags a parent project has.
+  target_compile_options(phoenix_${name} PRIVATE -fno-fast-math -ffp-contract=off)
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES
     EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})

@@ -55,6 +55,10 @@ phoenix_command_test(lint/char_order_differs_on_arm "${Python3_EXECUTABLE}" -B
   "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py" "${CMAKE_CXX_COMPILER}"
   char_order_differs_on_arm.cpp)
 
+# Compilers and flags that do not fit the libraries must be refused by name.
+phoenix_command_test(lint/flags "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/flags/try_flags.py"
+  "${CMAKE_COMMAND}" "${CMAKE_CXX_COMPILER}")
+
 # A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
 # for g++ 12.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
@@ -64,16 +68,9 @@ endif()
 
 # Installs this build, and builds a program that uses only find_package(phoenix).
 if(PHOENIX_INSTALL)
-  # The Debian packages come from g++ 12, and serve users of clang too.
-  set(other_compiler "")
-  find_program(PHOENIX_OTHER_COMPILER clang++-19)
-  if(PHOENIX_OTHER_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13
-     AND NOT CMAKE_CROSSCOMPILING)
-    set(other_compiler --other-compiler "${PHOENIX_OTHER_COMPILER}")
-  endif()
   phoenix_command_test(lint/package "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/package/try_package.py"
     --cmake "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --compiler "${CMAKE_CXX_COMPILER}"
-    --work "${CMAKE_CURRENT_BINARY_DIR}/package" ${other_compiler})
+    --work "${CMAKE_CURRENT_BINARY_DIR}/package")
   phoenix_command_test(lint/service "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/service/try_service.py"
     "${PROJECT_BINARY_DIR}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
   # lint/package deletes and rebuilds a library. Both tests compile programs, which takes minutes beside other tests.

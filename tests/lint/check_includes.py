@@ -65,7 +65,8 @@ def layer_of(path):
 def resolve(path, kind, name, known):
     """Returns the project's file that an include names; None for a header of another project."""
     if name.startswith("phoenix/"):
-        return f"common/include/{name}" if name.count("/") == 1 else f"{name.split('/')[1]}/include/{name}"
+        library = name.split("/")[1]
+        return f"{library if library in tree.FLOORS else 'common'}/include/{name}"
     if kind == "<":
         return f"tools/{name}" if f"tools/{name}" in known else None
     here = path.split("/")[0]
@@ -131,7 +132,7 @@ def check(root, files):
                 graph.setdefault(path, []).append((line, target))
                 if name.startswith("phoenix/") and kind == '"':
                     say(f'expected <{name}>, found "{name}"')
-                elif target not in known and not name.startswith(tree.GENERATED):
+                elif target not in known and not name.startswith((tree.GENERATED, tree.LIBRARY_FACTS)):
                     say(f"{name} does not exist: no file {target}")
                 elif message := complaint(path, target):
                     say(message)

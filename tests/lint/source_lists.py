@@ -9,9 +9,9 @@ from pathlib import Path, PurePosixPath
 import tree
 
 LIST = "sources.txt"
-# Folders without a sources.txt. The sources in tests/bench are named directly in the build files. Those in tests/lint
-# and tests/compatibility belong to no build.
-APART = ("tests/bench/", "tests/compatibility/", "tests/lint/")
+# Folders without a sources.txt. The sources in common and tests/bench are named directly in the build files. Those in
+# tests/lint and tests/compatibility belong to no build.
+APART = ("common/", "tests/bench/", "tests/compatibility/", "tests/lint/")
 
 
 def owner(path, folders):

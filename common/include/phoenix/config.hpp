@@ -6,17 +6,7 @@
 #define PHOENIX_VERSION_PATCH 0
 #define PHOENIX_VERSION_STRING "1.0.0"
 
-#if defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define PHOENIX_UNDER_ASAN 1
-#endif
-#endif
-#if defined(__SANITIZE_ADDRESS__)
-#define PHOENIX_UNDER_ASAN 1
-#endif
-#ifndef PHOENIX_UNDER_ASAN
-#define PHOENIX_UNDER_ASAN 0
-#endif
+#include <phoenix/detail/build_check.hpp>
 
 #include <cstddef>
 #include <cstdio>

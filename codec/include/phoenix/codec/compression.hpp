@@ -16,6 +16,8 @@
 //   CRC-32C of all the above  4 bytes
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <span>

@@ -9,6 +9,8 @@
 // M. Adler, crc32c.c (2013).
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <span>

@@ -11,6 +11,8 @@
 // and actual value.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <string>
 #include <system_error>
 #include <type_traits>

@@ -9,6 +9,8 @@
 // must have equal limits, and clients adopt them (docs/internals/replication.md, "Large values").
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <cstdint>
 
 namespace phoenix::codec {

@@ -4,6 +4,8 @@
 // by a negative amount, the call changes nothing and throws std::system_error with a code of this category.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <cstddef>
 #include <string>
 #include <system_error>

@@ -4,6 +4,8 @@
 // could get the same dot after a crash, or after a backup was restored.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <compare>
 #include <concepts>
 #include <cstddef>

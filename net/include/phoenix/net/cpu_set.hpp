@@ -5,6 +5,8 @@
 //   std::jthread worker([all] { all.apply(); compress(); });    // in a task
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <optional>
 #include <string>
 

@@ -9,6 +9,8 @@
 // Host names are not endpoints: see resolve in connect.hpp.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <array>
 #include <compare>
 #include <cstddef>

@@ -11,6 +11,8 @@
 // atomically, but a snapshot may combine numbers from slightly different moments.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <algorithm>
 #include <array>
 #include <atomic>

@@ -5,6 +5,8 @@
 //   try_parse_number<int>("2,3"); // nullopt, whereas std::stoi returns 2
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <charconv>
 #include <concepts>
 #include <cstdint>

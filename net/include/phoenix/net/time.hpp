@@ -7,6 +7,8 @@
 // meaning on another machine or after a reboot.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <chrono>
 #include <concepts>
 #include <utility>

@@ -11,6 +11,8 @@
 // Invalid bytes are reported with the error codes of `codec` and `crdt`. Broken connections use the codes of `net`.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <optional>
 #include <string>
 #include <system_error>

@@ -19,6 +19,7 @@
 // DeCandia et al., Dynamo (2007); RFC 6962, section 2.1, for the two prefixes.
 #pragma once
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/detail/sha256.hpp>
 
 #include <array>

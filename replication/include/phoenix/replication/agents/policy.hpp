@@ -8,6 +8,8 @@
 // docs/guides/agents.md describes the tiers.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
