@@ -17,6 +17,7 @@ using detail::replica_slot;
 
 causal_context::causal_context(const causal_context& other) = default;
 causal_context& causal_context::operator=(const causal_context& other) = default;
+causal_context& causal_context::operator=(causal_context&& other) noexcept = default;
 
 std::uint64_t causal_context::max(const replica_id& replica) const noexcept {
     const replica_slot slot = find_slot(replica);
@@ -293,6 +294,26 @@ causal_context causal_context::read(byte_reader& in) {
         }
     }
     return made;
+}
+
+causal_context causal_context::without_writers(std::span<const replica_id> writers) const {
+    causal_context others;
+    for_each_interval([&](const replica_id& writer, std::uint64_t first, std::uint64_t last) {
+        if (!std::binary_search(writers.begin(), writers.end(), writer)) {
+            others.insert(writer, first, last);
+        }
+    });
+    return others;
+}
+
+void causal_context::drop_all(const replica_id& here) noexcept {
+    causal_context nothing;
+    nothing.start_above(std::max(start_, max(here)));
+    *this = std::move(nothing);
+}
+
+std::size_t causal_context::heap_bytes(heap_meter meter) const {
+    return meter(entries_) + meter(by_replica_);
 }
 
 } // namespace phoenix::crdt

@@ -4,6 +4,18 @@ namespace phoenix::crdt {
 
 template detail::entry_table<std::string, detail::dot_set>::entry_table(const entry_table&);
 template detail::entry_table<std::string, detail::dot_set>::tables::~tables();
+template void detail::entry_table<std::string, detail::dot_set>::detach(const index_list&, dot_changes&);
+template void detail::entry_table<std::string, detail::dot_set>::index_dots() noexcept;
+template void detail::entry_table<std::string, detail::dot_set>::remove_holes();
+template void detail::entry_table<std::string, detail::dot_set>::rebuild();
+template void detail::dot_map<std::string, detail::dot_set>::join(const dot_map&, const join_scope&,
+                                                                  dot_changes&);
+template detail::dot_map<std::string, detail::dot_set>
+detail::dot_map<std::string, detail::dot_set>::restricted(const slot_map&, const causal_context&) const;
+template std::size_t detail::dot_map<std::string, detail::dot_set>::heap_bytes(heap_meter) const;
+template void detail::dot_map<std::string, detail::dot_set>::write(byte_writer&, const slot_ranks&) const;
+template detail::dot_map<std::string, detail::dot_set>
+detail::dot_map<std::string, detail::dot_set>::read(byte_reader&, const causal_context&);
 template or_set<std::string> or_set<std::string>::add(const replica_id&, const std::string&);
 template void or_set_store<std::string>::editor::add(std::string_view);
 template void or_set_store<std::string>::editor::remove(std::string_view);

@@ -33,10 +33,11 @@ std::size_t slice_cursor::scan_count(std::size_t size) noexcept {
 }
 
 detail::dot_walk::step slice_cursor::next_dots(const causal_context& context,
-                                               const detail::dot_walk::finder& find) {
-    detail::dot_walk::step next = purpose == slice_purpose::transfer ? dots.next(context, count, find)
-                                  : purpose == slice_purpose::hash   ? dots.next_live(context, count, find)
-                                                                   : detail::dot_walk::outline(context, find);
+                                               const detail::dot_source& store) {
+    detail::dot_walk::step next = purpose == slice_purpose::transfer ? dots.next(context, count, store)
+                                  : purpose == slice_purpose::hash
+                                      ? dots.next_live(context, count, store)
+                                      : detail::dot_walk::outline(context, store);
     is_done = next.is_last;
     return next;
 }

@@ -6,8 +6,10 @@
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <cstdint>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -72,6 +74,36 @@ BOOST_AUTO_TEST_CASE(negative_integers_come_before_positive_ones) {
         BOOST_TEST(*each == expected++);
     }
     BOOST_TEST(expected == 21);
+}
+
+BOOST_AUTO_TEST_CASE(the_highest_unsigned_integers_come_last) {
+    std::vector<std::uint64_t> table{UINT64_MAX, 0, std::uint64_t{1} << 63, INT64_MAX};
+    std::vector<std::uint64_t> found;
+    for (const std::uint64_t* each : detail::sorted_keys(table)) {
+        found.push_back(*each);
+    }
+    std::ranges::sort(table);
+    BOOST_TEST(found == table);
+}
+
+BOOST_AUTO_TEST_CASE(a_key_that_converts_to_a_string_keeps_its_own_order) {
+    struct descending {
+        operator std::string_view() const { return text; }
+
+        bool operator<(const descending& other) const { return other.text < text; }
+
+        std::string text;
+    };
+
+    std::vector<descending> table;
+    for (char letter = 'a'; letter <= 'z'; ++letter) {
+        table.push_back({std::string(1, letter)});
+    }
+    std::string found;
+    for (const descending* each : detail::sorted_keys(table)) {
+        found += each->text;
+    }
+    BOOST_TEST(found == "zyxwvutsrqponmlkjihgfedcba");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

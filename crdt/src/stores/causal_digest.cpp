@@ -54,6 +54,13 @@ private:
 
 } // namespace
 
+causal_digest::causal_digest() noexcept = default;
+causal_digest::causal_digest(const causal_digest& other) = default;
+causal_digest::causal_digest(causal_digest&& other) noexcept = default;
+causal_digest& causal_digest::operator=(const causal_digest& other) = default;
+causal_digest& causal_digest::operator=(causal_digest&& other) noexcept = default;
+causal_digest::~causal_digest() = default;
+
 causal_digest::causal_digest(causal_context seen, const causal_context& live, std::uint64_t seed)
     : seen_(std::move(seen)) {
     const std::size_t most = range_size(live);

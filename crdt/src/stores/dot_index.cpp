@@ -8,6 +8,26 @@
 
 namespace phoenix::crdt::detail {
 
+namespace {
+
+/// Visits the dots in `dots`, translated with `to_mine`. Skips a dot if its replica has no slot here.
+template <class Visitor>
+void for_each_translated(const causal_context& dots, const slot_map& to_mine, Visitor&& visit) {
+    for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
+        const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
+        if (mine == no_slot) {
+            continue;
+        }
+        for (const interval& part : dots.known(static_cast<replica_slot>(slot))) {
+            for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
+                visit(compact_dot(mine, counter));
+            }
+        }
+    }
+}
+
+} // namespace
+
 dot_index::dot_index() noexcept = default;
 dot_index::dot_index(dot_index&& other) noexcept = default;
 dot_index& dot_index::operator=(dot_index&& other) noexcept = default;
@@ -247,6 +267,42 @@ void dot_index::find_lowest(compact_dot first, compact_dot last, std::size_t cou
     const auto needed = rest.begin() + static_cast<std::ptrdiff_t>(std::min(count, rest.size()));
     std::ranges::partial_sort(rest, needed, {}, &chapter::number);
     std::for_each(rest.begin(), needed, [&](const chapter* each) { take(*each); });
+}
+
+void dot_index::apply(const dot_changes& changes, dot_changes::mark mark, std::uint32_t position) {
+    // Additions come first: a dot that was added and removed in the same update is in both lists.
+    for (std::size_t i = mark.added; i < changes.added.size(); ++i) {
+        insert(changes.added[i], position);
+    }
+    for (std::size_t i = mark.removed; i < changes.removed.size(); ++i) {
+        erase(changes.removed[i]);
+    }
+    for (const detached_dots* each = changes.detached.get(); each != mark.detached; each = each->next.get()) {
+        erase_all(*each->dots);
+    }
+}
+
+index_list dot_index::find_all(const causal_context& dots, const slot_map& to_mine,
+                               const join_scope* scope) const {
+    index_list found;
+    for_each_translated(dots, to_mine, [&](compact_dot each) {
+        const std::uint32_t index = scope == nullptr || scope->we_saw(each) ? find(each) : no_position;
+        if (index != no_position) {
+            found.push_back(index);
+        }
+    });
+    if (found.size() > 1) {
+        sort_indices(found);
+    }
+    return found;
+}
+
+void dot_index::prefetch_common(const join_scope& scope) const noexcept {
+    for_each_translated(scope.theirs(), scope.to_mine(), [&](compact_dot each) {
+        if (scope.we_saw(each)) {
+            prefetch(each);
+        }
+    });
 }
 
 } // namespace phoenix::crdt::detail

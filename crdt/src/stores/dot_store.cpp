@@ -6,6 +6,56 @@
 
 namespace phoenix::crdt::detail {
 
+slot_map::slot_map(const causal_context& from, const causal_context& to) : slot_map(from.slot_count()) {
+    for (std::size_t slot = 0; slot < slots_.size(); ++slot) {
+        slots_[slot] = to.find_slot(from.replica(static_cast<replica_slot>(slot)));
+    }
+}
+
+join_scope::join_scope(causal_context& mine, const causal_context& theirs)
+    : mine_(mine), theirs_(theirs), to_mine_(slot_map::into(mine, theirs)),
+      to_theirs_(to_mine_, theirs.slot_count() > most_scanned ? mine.slot_count() : 0) {
+    const std::size_t slots = theirs.slot_count();
+    for (std::size_t slot = 0; slot < slots; ++slot) {
+        const auto from = static_cast<replica_slot>(slot);
+        const dot_intervals& known = theirs.known(from);
+        if (!known.empty()) {
+            their_count_ += known.count();
+            overlap_ = overlap_ || mine.known(to_mine_[from]).meets(known);
+            mine.make_room(to_mine_[from], known);
+        }
+    }
+}
+
+void join_scope::finish() const {
+    const std::size_t slots = theirs_.slot_count();
+    for (std::size_t slot = 0; slot < slots; ++slot) {
+        const auto from = static_cast<replica_slot>(slot);
+        mine_.join(to_mine_[from], theirs_.known(from));
+    }
+}
+
+void join_scope::finish_broken(const dot_changes& changes) const {
+    for (std::size_t i = 0; i < changes.added.size(); ++i) {
+        mine_.insert(changes.added[i]);
+    }
+}
+
+slot_ranks::slot_ranks(const causal_context& context, const causal_context& part)
+    : ranks_(context.slot_count()) {
+    std::uint16_t rank = 0;
+    for (const replica_slot slot : part.sorted_slots()) {
+        ranks_[context.find_slot(part.replica(slot))] = rank++;
+    }
+}
+
+void slot_ranks::rank_all(const causal_context& context) {
+    std::uint16_t rank = 0;
+    for (const replica_slot slot : context.sorted_slots()) {
+        ranks_[slot] = rank++;
+    }
+}
+
 std::vector<compact_dot> dot_list::all() const {
     std::vector<compact_dot> made;
     made.reserve(size_);
@@ -38,14 +88,14 @@ bool has_duplicates(std::span<compact_dot> dots) {
 
 void dot_list::append(compact_dot d) {
     if (!more_) {
-        more_ = std::make_unique<std::vector<compact_dot>>();
+        more_.reset(new std::vector<compact_dot>());
     }
     more_->push_back(d);
 }
 
 void dot_list::reserve(std::size_t more) {
     if (!more_) {
-        more_ = std::make_unique<std::vector<compact_dot>>();
+        more_.reset(new std::vector<compact_dot>());
     }
     if (more_->capacity() < more) {
         more_->reserve(std::max(more, 2 * more_->capacity()));
@@ -63,6 +113,11 @@ void dot_changes::copy_detached(causal_context& target, const causal_context& na
     for (const detached_dots* each = detached.get(); each != nullptr; each = each->next.get()) {
         target.join(each->dots->to_context(named));
     }
+}
+
+void dot_changes::copy_removed(causal_context& target, const causal_context& named) const {
+    target.insert(removed.all(), named);
+    copy_detached(target, named);
 }
 
 } // namespace phoenix::crdt::detail

@@ -4,16 +4,63 @@
 
 #include <algorithm>
 #include <limits>
+#include <numeric>
 #include <utility>
 
 namespace phoenix::crdt::detail {
 
-void dot_counter::add_all(const dot_index& dots) const noexcept {
-    dots.count_by_slot(counts);
-}
+namespace {
 
-void dot_collector::add_all(const dot_index& dots) {
-    found.join(dots.to_context(named));
+struct dot_counter final : dot_visitor {
+    explicit dot_counter(std::size_t slots) : counts(slots) {}
+
+    void operator()(compact_dot each) override { ++counts[each.slot()]; }
+
+    void add_all(const dot_index& dots) override { dots.count_by_slot(counts); }
+
+    std::vector<std::size_t> counts;
+};
+
+/// Gathers all dots. Their slots refer to the context `named`.
+struct dot_collector final : dot_visitor {
+    explicit dot_collector(const causal_context& context) noexcept : named(context) {}
+
+    void operator()(compact_dot each) override { single.push_back(each); }
+
+    void add_all(const dot_index& dots) override { found.join(dots.to_context(named)); }
+
+    const causal_context& named;
+    /// The dots of large tables, and all others.
+    causal_context found;
+    std::vector<compact_dot> single;
+};
+
+/// Finds the lowest `count` dots from `first` to `last`. It may find further ones in that range, in any order.
+struct dot_search final : dot_visitor {
+    dot_search(compact_dot from, compact_dot to, std::size_t wanted) noexcept
+        : first(from), last(to), count(wanted) {}
+
+    void operator()(compact_dot each) override;
+    void add_all(const dot_index& dots) override;
+
+    /// Lowers `last` if far more than `count` dots were found.
+    void narrow();
+
+    compact_dot first;
+    compact_dot last;
+    std::size_t count;
+    std::vector<compact_dot> found;
+    /// The number of large tables that the search has met, and of the dots outside them.
+    std::size_t large_tables = 0;
+    std::size_t other_dots = 0;
+};
+
+void dot_search::operator()(compact_dot each) {
+    ++other_dots;
+    if (first <= each && each <= last) {
+        found.push_back(each);
+        narrow();
+    }
 }
 
 void dot_search::add_all(const dot_index& dots) {
@@ -31,27 +78,47 @@ void dot_search::narrow() {
     }
 }
 
-bool dot_walk::has_large_table(const finder& find) {
+} // namespace
+
+causal_context dot_source::dots(const causal_context& context) const {
+    dot_collector all(context);
+    visit(all);
+    all.found.insert(std::move(all.single), context);
+    return std::move(all.found);
+}
+
+std::vector<std::size_t> dot_source::count_by_slot(const causal_context& context) const {
+    dot_counter counter(context.slot_count());
+    visit(counter);
+    return std::move(counter.counts);
+}
+
+std::size_t dot_source::count(const causal_context& context) const {
+    const std::vector<std::size_t> counts = count_by_slot(context);
+    return std::accumulate(counts.begin(), counts.end(), std::size_t{0});
+}
+
+bool dot_walk::has_large_table(const dot_source& store) {
     constexpr std::size_t other_dots_max = 32'768;
     const compact_dot any(0, 1);
     dot_search search{any, any, 1};
-    find(search);
+    store.visit(search);
     return search.large_tables > 0 && search.other_dots <= other_dots_max;
 }
 
-dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, const finder& find) {
+dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, const dot_source& store) {
     step made;
     if (has_all_live_) {
         made.removed = take_removed(count);
     } else {
-        made.live = advance(context, count, find);
+        made.live = advance(context, count, store);
     }
     taken_.join(made.live);
     made.is_last = has_all_live_ && removed_.empty();
     return made;
 }
 
-causal_context dot_walk::advance(const causal_context& context, std::size_t count, const finder& find) {
+causal_context dot_walk::advance(const causal_context& context, std::size_t count, const dot_source& store) {
     // Steps grow with the rate of writes, in order to catch up with them.
     const std::uint64_t before = std::exchange(known_dots_, context.count());
     if (live_steps_++ > 0 && known_dots_ > before) {
@@ -67,7 +134,7 @@ causal_context dot_walk::advance(const causal_context& context, std::size_t coun
                 count = std::numeric_limits<std::size_t>::max();
             }
         }
-        const causal_context passed = take_live(context, count, find, live);
+        const causal_context passed = take_live(context, count, store, live);
         note_removed(passed.common_with(context).without(live));
     }
     return live;
@@ -83,21 +150,22 @@ void dot_walk::add_missed(const causal_context& context, const causal_context& l
     last.removed.join(context.without(covered_).without(live));
 }
 
-dot_walk::step dot_walk::next_live(const causal_context& context, std::size_t count, const finder& find) {
+dot_walk::step dot_walk::next_live(const causal_context& context, std::size_t count,
+                                   const dot_source& store) {
     if (live_steps_++ == 0) {
         begin_lap(context);
     }
     step made;
-    take_live(context, count, find, made.live);
+    take_live(context, count, store, made.live);
     made.is_last = count > 0;
     return made;
 }
 
-dot_walk::step dot_walk::outline(const causal_context& context, const finder& find) {
+dot_walk::step dot_walk::outline(const causal_context& context, const dot_source& store) {
     step made{{}, context, true};
     for (const replica_slot slot : context.sorted_slots()) {
         dot_search search{{slot, 1}, {slot, max_counter}, 1};
-        find(search);
+        store.visit(search);
         made.live.insert(std::move(search.found), context);
     }
     return made;
@@ -113,7 +181,7 @@ std::uint64_t dot_walk::begin_lap(const causal_context& context) {
     return fresh.count();
 }
 
-causal_context dot_walk::take_live(const causal_context& context, std::size_t& count, const finder& find,
+causal_context dot_walk::take_live(const causal_context& context, std::size_t& count, const dot_source& store,
                                    causal_context& live) {
     causal_context passed;
     while (count > 0 && !lap_.empty()) {
@@ -121,7 +189,7 @@ causal_context dot_walk::take_live(const causal_context& context, std::size_t& c
         std::uint64_t last = rest.last;
         if (const replica_slot slot = context.find_slot(rest.replica); slot != no_slot) {
             dot_search search{{slot, rest.first}, {slot, rest.last}, count};
-            find(search);
+            store.visit(search);
             if (search.found.size() >= count) {
                 std::ranges::sort(search.found);
                 search.found.resize(count);
@@ -169,18 +237,6 @@ causal_context dot_walk::take_removed(std::size_t count) {
         }
     }
     return taken;
-}
-
-void dot_collector::operator()(compact_dot each) {
-    single.push_back(each);
-}
-
-void dot_search::operator()(compact_dot each) {
-    ++other_dots;
-    if (first <= each && each <= last) {
-        found.push_back(each);
-        narrow();
-    }
 }
 
 } // namespace phoenix::crdt::detail

@@ -36,6 +36,8 @@ struct digest_of : std::type_identity<T> {};
 template <decomposable T>
 struct digest_of<T> : std::type_identity<typename T::digest_type> {};
 
+using deadlines = mv_register<std::uint64_t>;
+
 inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
 
 /// Writes a register that was never written: it has no replicas, and no values.
@@ -83,6 +85,29 @@ struct plain_expiring {
 
 } // namespace detail
 
+// The register of the deadlines is compiled once, in expiring.cpp.
+extern template void causal<detail::deadlines, detail::deadlines::store_type>::join(const detail::deadlines&);
+extern template detail::deadlines
+causal<detail::deadlines, detail::deadlines::store_type>::delta_and_merge(const detail::deadlines&);
+extern template bool
+causal<detail::deadlines, detail::deadlines::store_type>::leq(const detail::deadlines&) const;
+extern template causal_digest
+causal<detail::deadlines, detail::deadlines::store_type>::digest(std::uint64_t) const;
+extern template detail::deadlines
+causal<detail::deadlines, detail::deadlines::store_type>::delta_since(const causal_digest&) const;
+extern template detail::deadlines
+causal<detail::deadlines, detail::deadlines::store_type>::remove_all(const replica_id&);
+extern template bool causal<detail::deadlines, detail::deadlines::store_type>::has_garbage() const;
+extern template void
+causal<detail::deadlines, detail::deadlines::store_type>::collect(const detail::deadlines&,
+                                                                  const replica_id&);
+extern template void
+    causal<detail::deadlines, detail::deadlines::store_type>::keep_only(std::span<const replica_id>);
+extern template void causal<detail::deadlines, detail::deadlines::store_type>::write(byte_writer&) const;
+extern template detail::deadlines
+causal<detail::deadlines, detail::deadlines::store_type>::read(byte_reader&);
+extern template detail::deadlines mv_register<std::uint64_t>::set(const replica_id&, std::uint64_t);
+
 template <removable T>
 class expiring {
 public:
@@ -127,6 +152,14 @@ public:
         if (!exists(now)) {
             start_anew(here, delta);
         }
+        update_existing(delta, std::forward<Update>(update));
+    }
+
+    /// The two steps of update(). start_anew() clears the state and its deadline, and joins that change into `delta`.
+    void start_anew(const replica_id& here, expiring& delta);
+
+    template <class Update>
+    void update_existing(expiring& delta, Update&& update) {
         std::forward<Update>(update)(value_, delta.value_);
     }
 
@@ -136,7 +169,7 @@ public:
     // --- The requirements of removable, retiring and foldable (gc.hpp).
 
     /// Keeps the deadline, so that data that arrives late expires too.
-    expiring remove_all(const replica_id& here) {
+    [[gnu::cold]] expiring remove_all(const replica_id& here) {
         expiring delta;
         delta.value_ = value_.remove_all(here);
         return delta;
@@ -178,9 +211,10 @@ public:
         deadline_.collect(stable.deadline_, here);
     }
 
-    expiring retire(const replica_id& here, const expiring& stable) {
+    [[gnu::cold]] expiring retire(const replica_id& here, const expiring& stable) {
         expiring delta;
-        if (is_removed() && *this == stable) {
+        // The states are equal. Unlike ==, leq() is compiled for each type anyway.
+        if (is_removed() && leq(stable) && stable.leq(*this)) {
             delta.deadline_ = deadline_.remove_all(here);
         }
         if constexpr (retiring<T>) {
@@ -243,13 +277,13 @@ public:
 
     [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(value_) && deadline_.is_bottom(); }
 
-    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const
+    [[nodiscard, gnu::cold]] digest_type digest(std::uint64_t seed = 0) const
         requires decomposable<T>
     {
         return {crdt::digest(value_, seed), deadline_.digest(seed)};
     }
 
-    [[nodiscard]] expiring delta_since(const digest_type& theirs) const
+    [[nodiscard, gnu::cold]] expiring delta_since(const digest_type& theirs) const
         requires decomposable<T>
     {
         expiring delta;
@@ -278,7 +312,7 @@ public:
     }
 
     /// Every slice has the deadline, so that no data arrives under an outdated one.
-    [[nodiscard]] expiring slice(slice_cursor& cursor) const
+    [[nodiscard, gnu::cold]] expiring slice(slice_cursor& cursor) const
         requires sliceable<T>
     {
         expiring part;
@@ -316,7 +350,7 @@ public:
     [[nodiscard]] static expiring read(byte_reader& in) {
         expiring made;
         detail::assign_in_place(made.value_, [&] { return read_value<T>(in); });
-        detail::assign_in_place(made.deadline_, [&] { return mv_register<std::uint64_t>::read(in); });
+        detail::assign_in_place(made.deadline_, [&] { return detail::deadlines::read(in); });
         return made;
     }
 
@@ -333,10 +367,8 @@ private:
     template <class...>
     friend class detail::converter;
 
-    void start_anew(const replica_id& here, expiring& delta);
-
     T value_;
-    mv_register<std::uint64_t> deadline_;
+    detail::deadlines deadline_;
 };
 
 template <removable T>
@@ -349,13 +381,15 @@ expiring<T> expiring<T>::expire_at(const replica_id& here, std::uint64_t time) {
 template <removable T>
 void expiring<T>::join(const expiring& theirs) {
     value_.join(theirs.value_);
-    deadline_.join(theirs.deadline_);
+    if (theirs.deadline_.context().slot_count() != 0) {
+        deadline_.join(theirs.deadline_);
+    }
 }
 
 template <removable T>
 void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
-    delta.join(remove_all(here));
-    delta.join(expire_at(here, never));
+    delta.value_.join(value_.remove_all(here));
+    delta.deadline_.join(deadline_.set(here, never));
 }
 
 } // namespace phoenix::crdt

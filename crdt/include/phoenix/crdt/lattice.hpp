@@ -189,14 +189,14 @@ template <decomposable T>
 
 /// Writes the digest of a state in canonical bytes.
 template <class T>
-void encode_digest(byte_writer& out, const T& value, std::uint64_t seed) {
+[[gnu::cold]] void encode_digest(byte_writer& out, const T& value, std::uint64_t seed) {
     static_assert(decomposable<T>);
     encode(out, digest(value, seed));
 }
 
 /// Decodes a replica's digest, and writes the delta that the replica lacks. Throws decode_error for invalid bytes.
 template <class T>
-void encode_delta_since(byte_writer& out, const T& value, std::span<const std::byte> digest) {
+[[gnu::cold]] void encode_delta_since(byte_writer& out, const T& value, std::span<const std::byte> digest) {
     static_assert(decomposable<T>);
     encode(out, value.delta_since(decode<typename T::digest_type>(digest)));
 }

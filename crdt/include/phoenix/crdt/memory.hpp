@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/detail/owner.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -88,38 +89,36 @@ struct heap_meter {
     /// Estimates the sum of measure(meter, position) for all positions below `count`. The positions ascend.
     template <class Measure>
     [[nodiscard]] std::size_t extrapolate(std::size_t count, Measure measure) const {
-        const std::size_t taken = std::min(count, samples);
-        const heap_meter inner{std::max<std::size_t>(samples / std::max<std::size_t>(taken, 1), 2),
-                               counts_garbage};
-        std::size_t sum = 0;
-        std::size_t largest = 0;
-        for (std::size_t each = 0; each < taken; ++each) {
-            // The offset varies, since elements may alternate between sizes.
-            const std::size_t position =
-                taken == count ? each : each * count / taken + each % (count / taken);
-            const std::size_t bytes = measure(inner, position);
-            sum += bytes;
-            largest = std::max(largest, bytes);
-        }
-        // The largest sample counts only once, or a single huge element could pass for thousands.
-        return taken == count ? sum : largest + (sum - largest) * (count - 1) / (taken - 1);
+        return extrapolate(count, &measure,
+                           [](void* erased, heap_meter inner, std::size_t position) -> std::size_t {
+                               return (*static_cast<Measure*>(erased))(inner, position);
+                           });
     }
 
     /// Estimates the bytes that the elements of a collection own. Without random access, the first ones are the sample.
     template <class Range>
-    [[nodiscard]] std::size_t elements(const Range& all) const {
-        auto next = all.begin();
-        return extrapolate(all.size(),
-                           [&](heap_meter inner, [[maybe_unused]] std::size_t position) -> std::size_t {
-                               if constexpr (detail::has_random_access<Range>) {
-                                   return inner(next[static_cast<std::ptrdiff_t>(position)]);
-                               } else {
-                                   return inner(*next++);
-                               }
-                           });
+    [[nodiscard]] std::size_t elements([[maybe_unused]] const Range& all) const {
+        using element = std::remove_cvref_t<decltype(*all.begin())>;
+        if constexpr (std::is_trivially_destructible_v<element> &&
+                      !requires(const element& each) { each.heap_bytes(heap_meter()); }) {
+            return 0;
+        } else {
+            auto next = all.begin();
+            return extrapolate(all.size(),
+                               [&](heap_meter inner, [[maybe_unused]] std::size_t position) -> std::size_t {
+                                   if constexpr (detail::has_random_access<Range>) {
+                                       return inner(next[static_cast<std::ptrdiff_t>(position)]);
+                                   } else {
+                                       return inner(*next++);
+                                   }
+                               });
+        }
     }
 
 private:
+    [[nodiscard]] std::size_t extrapolate(std::size_t count, void* measure,
+                                          std::size_t (*call)(void*, heap_meter, std::size_t)) const;
+
     template <class Container>
     [[nodiscard]] std::size_t of_container(const Container& all) const {
         constexpr std::size_t element_bytes = sizeof(typename Container::value_type);
@@ -179,9 +178,13 @@ public:
     };
 
     /// The deleter of reclaimed_ptr.
-    template <class Table>
     struct deleter {
-        [[gnu::noinline]] void operator()(Table* table) const noexcept;
+        template <class Table>
+        [[gnu::noinline]] static void destroy(Table* table) noexcept {
+            if (!table->is_large() || !defer({table, free_step<Table>})) {
+                detail::plain_delete::destroy(table);
+            }
+        }
     };
 
     reclaimer() = default;
@@ -214,7 +217,7 @@ private:
         if (table->free_some()) {
             return true;
         }
-        delete table;
+        detail::plain_delete::destroy(table);
         return false;
     }
 
@@ -231,18 +234,11 @@ private:
 /// Owns a table that a reclaimer can free. `table.is_large()` is false if the destructor is quick. `table.free_some()`
 /// frees a part, and returns false once only the destructor remains. Neither may throw.
 template <class Table>
-using reclaimed_ptr = std::unique_ptr<Table, reclaimer::deleter<Table>>;
+using reclaimed_ptr = detail::owner<Table, reclaimer::deleter>;
 
 template <class Table, class... Arguments>
 [[nodiscard]] reclaimed_ptr<Table> make_reclaimed(Arguments&&... arguments) {
     return reclaimed_ptr<Table>(new Table(std::forward<Arguments>(arguments)...));
-}
-
-template <class Table>
-void reclaimer::deleter<Table>::operator()(Table* table) const noexcept {
-    if (!table->is_large() || !defer({table, free_step<Table>})) {
-        delete table;
-    }
 }
 
 } // namespace phoenix::crdt

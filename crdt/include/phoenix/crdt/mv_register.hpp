@@ -165,9 +165,7 @@ public:
     using operations = typename mv_register_store<Value>::operations;
     using sibling = typename mv_register_store<Value>::sibling;
 
-    mv_register set(const replica_id& here, Value value) {
-        return this->mutate(here, [&](auto&& reg) { reg.set(std::move(value)); });
-    }
+    mv_register set(const replica_id& here, Value value);
 
     mv_register clear(const replica_id& here) {
         return this->mutate(here, [](auto&& reg) { reg.clear(); });
@@ -192,5 +190,11 @@ private:
         return typename mv_register_store<Value>::view(this->store(), this->context());
     }
 };
+
+template <std::regular Value>
+    requires byte_value<Value>
+mv_register<Value> mv_register<Value>::set(const replica_id& here, Value value) {
+    return this->mutate(here, [&](auto&& reg) { reg.set(std::move(value)); });
+}
 
 } // namespace phoenix::crdt

@@ -204,6 +204,20 @@ or_set<Element> or_set<Element>::add(const replica_id& here, const Element& elem
 // one, because g++ inlines less if a whole class is explicitly instantiated.
 extern template detail::entry_table<std::string, detail::dot_set>::entry_table(const entry_table&);
 extern template detail::entry_table<std::string, detail::dot_set>::tables::~tables();
+extern template void detail::entry_table<std::string, detail::dot_set>::detach(const index_list&,
+                                                                               dot_changes&);
+extern template void detail::entry_table<std::string, detail::dot_set>::index_dots() noexcept;
+extern template void detail::entry_table<std::string, detail::dot_set>::remove_holes();
+extern template void detail::entry_table<std::string, detail::dot_set>::rebuild();
+extern template void detail::dot_map<std::string, detail::dot_set>::join(const dot_map&, const join_scope&,
+                                                                         dot_changes&);
+extern template detail::dot_map<std::string, detail::dot_set>
+detail::dot_map<std::string, detail::dot_set>::restricted(const slot_map&, const causal_context&) const;
+extern template std::size_t detail::dot_map<std::string, detail::dot_set>::heap_bytes(heap_meter) const;
+extern template void detail::dot_map<std::string, detail::dot_set>::write(byte_writer&,
+                                                                          const slot_ranks&) const;
+extern template detail::dot_map<std::string, detail::dot_set>
+detail::dot_map<std::string, detail::dot_set>::read(byte_reader&, const causal_context&);
 extern template or_set<std::string> or_set<std::string>::add(const replica_id&, const std::string&);
 extern template void or_set_store<std::string>::editor::add(std::string_view);
 extern template void or_set_store<std::string>::editor::remove(std::string_view);

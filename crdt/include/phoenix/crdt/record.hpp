@@ -221,13 +221,13 @@ public:
                over([&](auto... field) { return (... && crdt::is_bottom(fields_.*field.member)); });
     }
 
-    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const {
+    [[nodiscard, gnu::cold]] digest_type digest(std::uint64_t seed = 0) const {
         return over(
             [&](auto... field) { return digest_type{{crdt::digest(fields_.*field.member, seed)...}}; });
     }
 
     /// A field that either side does not know is sent whole.
-    [[nodiscard]] record delta_since(const digest_type& theirs) const {
+    [[nodiscard, gnu::cold]] record delta_since(const digest_type& theirs) const {
         record missing;
         over_each([&]<std::size_t Index>(auto field) {
             const auto& known = std::get<Index>(theirs.fields);
@@ -333,7 +333,7 @@ public:
         over([&](auto... field) { (..., (fields_.*field.member).start_above(used)); });
     }
 
-    void keep_only(std::span<const replica_id> writers)
+    [[gnu::cold]] void keep_only(std::span<const replica_id> writers)
         requires types::are_removable
     {
         over([&](auto... field) { (..., (fields_.*field.member).keep_only(writers)); });
@@ -396,7 +396,7 @@ public:
         return part;
     }
 
-    void collect(const record& stable, const replica_id& here)
+    [[gnu::cold]] void collect(const record& stable, const replica_id& here)
         requires types::are_removable
     {
         over_each([&]<std::size_t Index>(auto field) {
@@ -408,7 +408,7 @@ public:
         start_above(start());
     }
 
-    record retire(const replica_id& here, const record& stable)
+    [[gnu::cold]] record retire(const replica_id& here, const record& stable)
         requires types::are_removable
     {
         record delta;

@@ -54,7 +54,7 @@ struct slice_cursor {
 
     /// Advances over a causal state (causal.hpp), and returns the dots of the next slice.
     [[nodiscard]] detail::dot_walk::step next_dots(const causal_context& context,
-                                                   const detail::dot_walk::finder& find);
+                                                   const detail::dot_source& store);
 
     /// Advances over a table that has size() and scan(), as or_set does, and calls visit(entry) for the next slice.
     template <class Table, class Visitor>

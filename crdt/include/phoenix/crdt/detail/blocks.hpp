@@ -4,8 +4,7 @@
 #include <algorithm>
 #include <bit>
 #include <cstddef>
-#include <memory>
-#include <span>
+#include <utility>
 #include <vector>
 
 namespace phoenix::crdt::detail {
@@ -13,14 +12,31 @@ namespace phoenix::crdt::detail {
 template <class Value, std::size_t BlockBytes = 1024>
 class blocks {
 public:
+    blocks() = default;
+
+    blocks(blocks&& other) noexcept : all_(std::move(other.all_)), size_(std::exchange(other.size_, 0)) {}
+
+    blocks& operator=(blocks&& other) noexcept {
+        blocks taken(std::move(other));
+        all_.swap(taken.all_);
+        std::swap(size_, taken.size_);
+        return *this;
+    }
+
+    ~blocks() {
+        for (void* const each : all_) {
+            free_block(each);
+        }
+    }
+
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
     [[nodiscard]] Value& operator[](std::size_t index) noexcept {
-        return all_[index / length][index % length];
+        return static_cast<Value*>(all_[index / length])[index % length];
     }
 
     [[nodiscard]] const Value& operator[](std::size_t index) const noexcept {
-        return all_[index / length][index % length];
+        return static_cast<Value*>(all_[index / length])[index % length];
     }
 
     Value& grow() {
@@ -30,9 +46,9 @@ public:
         return (*this)[size_++];
     }
 
-    /// The longest contiguous range of elements that starts at `index`.
-    [[nodiscard]] std::span<const Value> run_from(std::size_t index) const noexcept {
-        return {&(*this)[index], std::min(length - index % length, size_ - index)};
+    /// The number of contiguous elements from `index` on.
+    [[nodiscard]] std::size_t run_length(std::size_t index) const noexcept {
+        return std::min(length - index % length, size_ - index);
     }
 
     [[nodiscard]] Value& back() noexcept { return (*this)[size_ - 1]; }
@@ -40,7 +56,7 @@ public:
     /// The element is not reset, and grow() may return it again. One unused block is kept.
     void pop_back() noexcept {
         if (--size_ + 2 * length <= all_.size() * length) {
-            all_.pop_back();
+            pop_block();
         }
     }
 
@@ -48,20 +64,36 @@ public:
     bool free_some(std::size_t count) noexcept {
         const bool had_any = !all_.empty();
         for (std::size_t freed = 0; freed < count && !all_.empty(); freed += length) {
-            all_.pop_back();
+            pop_block();
         }
         size_ = std::min(size_, all_.size() * length);
         return had_any;
     }
 
 private:
-    void add_block() { all_.push_back(std::make_unique<Value[]>(length)); }
+    [[gnu::noinline]] void add_block() {
+        Value* const made = new Value[length]();
+        try {
+            all_.push_back(made);
+        } catch (...) {
+            free_block(made);
+            throw;
+        }
+    }
+
+    void pop_block() noexcept {
+        free_block(all_.back());
+        all_.pop_back();
+    }
+
+    [[gnu::noinline]] static void free_block(void* block) noexcept { delete[] static_cast<Value*>(block); }
 
     /// Elements per block: the largest power of two for which a block takes at most `BlockBytes`, but at least 2.
     static constexpr std::size_t length =
         std::bit_ceil(sizeof(Value) < BlockBytes / 2 ? BlockBytes / sizeof(Value) / 2 + 1 : 2);
 
-    std::vector<std::unique_ptr<Value[]>> all_;
+    /// Arrays of `length` values. The pointers have no type, so that all instances share the code of the vector.
+    std::vector<void*> all_;
     std::size_t size_ = 0;
 };
 

@@ -47,13 +47,13 @@ public:
 
     [[nodiscard]] Derived delta_and_merge(const Derived& theirs);
 
-    [[nodiscard]] bool leq(const Derived& theirs) const;
+    [[nodiscard, gnu::cold]] bool leq(const Derived& theirs) const;
 
     [[nodiscard]] bool is_bottom() const noexcept { return context_.empty(); }
 
-    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const;
+    [[nodiscard, gnu::cold]] digest_type digest(std::uint64_t seed = 0) const;
 
-    [[nodiscard]] Derived delta_since(const digest_type& theirs) const;
+    [[nodiscard, gnu::cold]] Derived delta_since(const digest_type& theirs) const;
 
     [[nodiscard]] std::vector<Derived> decompose() const;
 
@@ -74,7 +74,7 @@ public:
         try {
             edit(typename Store::editor(store_, delta.store_, changes));
         } catch (...) {
-            changes.finish_broken(delta.store_);
+            changes.finish_broken(delta.source());
             throw;
         }
         changes.finish();
@@ -114,22 +114,21 @@ public:
     }
 
     /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
-    void collect(const Derived& stable, const replica_id& here);
+    [[gnu::cold]] void collect(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
-    Derived retire(const replica_id& /*here*/, const Derived& stable)
+    [[gnu::cold]] Derived retire(const replica_id& /*here*/, const Derived& stable)
         requires detail::compactable_store<Store>
     {
         const causal_context seen = stable.context_;
         detail::dot_changes changes;
         store_.compact(detail::stable_dots(seen, context_), changes);
         Derived delta;
-        delta.context_.insert(changes.removed.all(), context_);
-        changes.copy_detached(delta.context_, context_);
+        changes.copy_removed(delta.context_, context_);
         return delta;
     }
 
-    void keep_only(std::span<const replica_id> writers);
+    [[gnu::cold]] void keep_only(std::span<const replica_id> writers);
 
     // --- The requirements of `foldable` (gc.hpp), for stores that contain counters.
 
@@ -155,7 +154,7 @@ public:
             return false;
         }
         return detail::nested_keys(store_) > unsliced_entries_max ||
-               (context_.count() > unsliced_entries_max && detail::dot_walk::has_large_table(dot_finder()));
+               (context_.count() > unsliced_entries_max && detail::dot_walk::has_large_table(source()));
     }
 
     [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
@@ -166,16 +165,16 @@ public:
                 cursor.scan(store_.entries(), [&](const auto& each) {
                     if (detail::is_present(each.store)) {
                         byte_writer out;
-                        part_with(dots_of(each.store)).write_content(out);
+                        part_with(detail::dot_source::of(each.store).dots(context_)).write_content(out);
                         cursor.entries.push_back(out.take());
                     }
                 });
                 return Derived();
             }
         }
-        detail::dot_walk::step dots = cursor.next_dots(context_, dot_finder());
+        detail::dot_walk::step dots = cursor.next_dots(context_, source());
         if (cursor.purpose == slice_purpose::transfer && cursor.is_done &&
-            cursor.dots.has_missed(context_, count_all_live())) {
+            cursor.dots.has_missed(context_, source().count(context_))) {
             cursor.dots.add_missed(context_, live(), dots);
         }
         Derived part = part_with(std::move(dots.live));
@@ -260,11 +259,7 @@ private:
     static constexpr bool is_hashed_by_entry =
         detail::compactable_store<Store> && requires(const Store& keyed) { keyed.entries().present(); };
 
-    [[nodiscard]] detail::dot_walk::finder dot_finder() const {
-        return [this](detail::dot_search& search) {
-            store_.for_each_dot(search);
-        };
-    }
+    [[nodiscard]] detail::dot_source source() const noexcept { return detail::dot_source::of(store_); }
 
     [[nodiscard]] Derived fold(detail::fold_pass pass)
         requires detail::foldable_store<Store>
@@ -273,19 +268,15 @@ private:
                                        : Derived();
     }
 
-    /// Returns the dots of the store, or of a store nested in it.
-    template <class Part>
-    [[nodiscard]] causal_context dots_of(const Part& part) const {
-        detail::dot_collector all{context_};
-        part.for_each_dot(all);
-        all.found.insert(std::move(all.single), context_);
-        return std::move(all.found);
+    /// Gives `target`, which may be this state, the context `dots` and the data that this state has for these dots.
+    [[gnu::noinline]] void copy_part(causal_context&& dots, causal& target) const {
+        target.store_ = store_.restricted(detail::slot_map(context_, dots), dots);
+        target.context_ = std::move(dots);
     }
 
-    [[nodiscard]] Derived part_with(causal_context dots) const {
+    [[nodiscard, gnu::noinline]] Derived part_with(causal_context&& dots) const {
         Derived part;
-        part.store_ = store_.restricted(detail::slot_map(context_, dots), dots);
-        part.context_ = std::move(dots);
+        copy_part(std::move(dots), part);
         return part;
     }
 
@@ -298,26 +289,10 @@ private:
     /// Adds the dots of removed large tables to the context of a delta.
     [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const;
 
-    /// Returns the number of live dots in each slot of the context.
-    [[nodiscard]] std::vector<std::size_t> count_live() const {
-        std::vector<std::size_t> counts(context_.slot_count());
-        store_.for_each_dot(detail::dot_counter{counts});
-        return counts;
-    }
-
-    [[nodiscard]] std::size_t count_all_live() const {
-        std::size_t sum = 0;
-        for (const std::size_t each : count_live()) {
-            sum += each;
-        }
-        return sum;
-    }
-
     /// Shrinks the context to its subset `part`, and drops the data of all dots outside `part`.
-    void restrict_to(causal_context part) {
+    void restrict_to(causal_context&& part) {
         part.start_above(context_.start());
-        store_ = store_.restricted(detail::slot_map(context_, part), part);
-        context_ = std::move(part);
+        copy_part(std::move(part), *this);
     }
 
     [[nodiscard]] bool same_object(const Derived& theirs) const noexcept {
@@ -373,25 +348,25 @@ private:
     /// The general case of join().
     void join_any(const Derived& theirs);
 
-    void take(const causal& theirs, const detail::join_scope& scope, detail::dot_changes& changes) {
-        const std::size_t slots = theirs.context_.slot_count();
-        for (std::size_t slot = 0; slot < slots; ++slot) {
-            const auto from = static_cast<detail::replica_slot>(slot);
-            context_.make_room(scope.to_mine()[from], theirs.context_.known(from));
-        }
+    [[gnu::noinline]] void take(const causal& theirs, const detail::join_scope& scope,
+                                detail::dot_changes& changes) {
         try {
             store_.join(theirs.store_, scope, changes);
         } catch (...) {
-            // Mark the dots added so far as seen. The state is then valid and contains a part of the changes.
-            for (std::size_t i = 0; i < changes.added.size(); ++i) {
-                context_.insert(changes.added[i]);
-            }
+            scope.finish_broken(changes);
             throw;
         }
-        for (std::size_t slot = 0; slot < slots; ++slot) {
-            const auto from = static_cast<detail::replica_slot>(slot);
-            context_.join(scope.to_mine()[from], theirs.context_.known(from));
-        }
+        scope.finish();
+    }
+
+    /// Like take(), and returns the part of `theirs` that was new.
+    [[nodiscard]] Derived take_overlapping(const causal& theirs, const detail::join_scope& scope,
+                                           detail::dot_changes& changes) {
+        causal_context unseen = theirs.context_.without(context_);
+        take(theirs, scope, changes);
+        Derived fresh = theirs.part_with(std::move(unseen));
+        changes.copy_removed(fresh.context_, context_);
+        return fresh;
     }
 
     Store store_;
@@ -400,9 +375,8 @@ private:
 
 template <class Derived, detail::dot_store Store>
 Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
-    Derived fresh;
     if (same_object(theirs)) {
-        return fresh;
+        return Derived();
     }
     const detail::join_scope scope(context_, theirs.context_);
     detail::dot_changes changes;
@@ -410,13 +384,7 @@ Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
         take(theirs, scope, changes);
         return theirs;
     }
-    causal_context unseen = theirs.context_.without(context_);
-    take(theirs, scope, changes);
-    fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, unseen), unseen);
-    fresh.context_ = std::move(unseen);
-    fresh.context_.insert(changes.removed.all(), context_);
-    changes.copy_detached(fresh.context_, context_);
-    return fresh;
+    return take_overlapping(theirs, scope, changes);
 }
 
 template <class Derived, detail::dot_store Store>
@@ -424,18 +392,14 @@ bool causal<Derived, Store>::leq(const Derived& theirs) const {
     if (!theirs.context_.includes(context_)) {
         return false;
     }
-    const causal_context removed = context_.without(live());
+    causal_context removed = context_.without(live());
     if (removed.empty()) {
         return true;
     }
-    const detail::slot_map to_removed(theirs.context_, removed);
     if (removed.count() < theirs.context_.count() / 8) {
-        return theirs.store_.restricted(to_removed, removed).empty();
+        return theirs.part_with(std::move(removed)).store_.empty();
     }
-    bool any = false;
-    theirs.store_.for_each_dot(
-        [&](detail::compact_dot each) { any = any || detail::is_wanted(each, to_removed, removed); });
-    return !any;
+    return theirs.live().common_with(removed).empty();
 }
 
 template <class Derived, detail::dot_store Store>
@@ -445,9 +409,7 @@ causal_digest causal<Derived, Store>::digest(std::uint64_t seed) const {
 
 template <class Derived, detail::dot_store Store>
 Derived causal<Derived, Store>::delta_since(const causal_digest& theirs) const {
-    Derived delta;
-    delta.context_ = context_.without(theirs.seen());
-    delta.store_ = store_.restricted(detail::slot_map(context_, delta.context_), delta.context_);
+    Derived delta = part_with(context_.without(theirs.seen()));
     delta.context_.join(theirs.removed_from(context_, live()));
     return delta;
 }
@@ -485,23 +447,22 @@ bool causal<Derived, Store>::has_garbage() const {
     if (context_.slot_count() <= 1) {
         return store_.empty() && !context_.empty();
     }
-    return context_.has_unused(count_live());
+    return context_.has_unused(source().count_by_slot(context_));
 }
 
 template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::collect(const Derived& stable, const replica_id& here) {
     const bool is_all_removed = store_.empty() && stable.store_.empty();
     if (is_all_removed && stable.context_.includes(context_)) {
-        causal_context nothing;
-        nothing.start_above(std::max(context_.start(), context_.max(here)));
-        context_ = std::move(nothing);
+        context_.drop_all(here);
         store_ = Store();
         return;
     }
-    const std::size_t live = count_all_live();
+    const std::size_t live = source().count(context_);
     // Rebuilding the store frees the empty slots, but would take too long for a large store.
     constexpr std::size_t rebuilt_max = 1024;
-    if (context_.drop_unused(stable.context_, stable.count_live(), here) && live <= rebuilt_max) {
+    if (context_.drop_unused(stable.context_, stable.source().count_by_slot(stable.context_), here) &&
+        live <= rebuilt_max) {
         restrict_to(context_.without({}));
     } else {
         context_.release_empty_slots();
@@ -519,13 +480,7 @@ void causal<Derived, Store>::keep_only(std::span<const replica_id> writers) {
     } else {
         data = live();
     }
-    causal_context others;
-    data.for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
-        if (!std::binary_search(writers.begin(), writers.end(), replica)) {
-            others.insert(replica, first, last);
-        }
-    });
-    restrict_to(context_.without(others));
+    restrict_to(context_.without(data.without_writers(writers)));
 }
 
 template <class Derived, detail::dot_store Store>
@@ -536,7 +491,7 @@ void causal<Derived, Store>::explain(explanation& facts) const {
 
 template <class Derived, detail::dot_store Store>
 causal_context causal<Derived, Store>::live() const {
-    return dots_of(store_);
+    return source().dots(context_);
 }
 
 template <class Derived, detail::dot_store Store>

@@ -31,11 +31,11 @@ namespace phoenix::crdt {
 class causal_context {
 public:
     causal_context() = default;
-    // Defined out of line, because copies are rare and their code is slow to compile.
+    // Defined out of line, because copies and assignments are rare and their code is slow to compile.
     causal_context(const causal_context& other);
     causal_context& operator=(const causal_context& other);
+    causal_context& operator=(causal_context&& other) noexcept;
     causal_context(causal_context&&) noexcept = default;
-    causal_context& operator=(causal_context&&) noexcept = default;
     ~causal_context() = default;
 
     [[nodiscard]] bool contains(const dot& d) const noexcept {
@@ -72,9 +72,10 @@ public:
     /// Returns the dots that both contexts contain.
     [[nodiscard]] causal_context common_with(const causal_context& other) const;
 
-    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        return meter(entries_) + meter(by_replica_);
-    }
+    /// Returns the dots of all replicas except `writers`, which must be sorted.
+    [[nodiscard]] causal_context without_writers(std::span<const replica_id> writers) const;
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const;
 
     friend bool operator==(const causal_context& a, const causal_context& b) noexcept {
         return a.includes(b) && b.includes(a);
@@ -170,6 +171,9 @@ public:
     /// highest counter of `here`. Returns true if any dots were removed.
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
+
+    /// Removes all dots and slots. Raises start() to the highest counter of `here`.
+    void drop_all(const replica_id& here) noexcept;
 
     /// Lets new replicas take over the slots that have no dots. Precondition: nothing refers to these slots.
     void release_empty_slots() noexcept;

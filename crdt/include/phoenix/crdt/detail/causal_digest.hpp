@@ -27,7 +27,13 @@ class causal_digest {
 public:
     static constexpr std::size_t most_listed = 32;
 
-    causal_digest() = default;
+    // The special members are defined out of line, because their code is slow to compile.
+    causal_digest() noexcept;
+    causal_digest(const causal_digest& other);
+    causal_digest(causal_digest&& other) noexcept;
+    causal_digest& operator=(const causal_digest& other);
+    causal_digest& operator=(causal_digest&& other) noexcept;
+    ~causal_digest();
 
     /// `live` must be a subset of `seen`. `seed` determines the hashes.
     causal_digest(causal_context seen, const causal_context& live, std::uint64_t seed);

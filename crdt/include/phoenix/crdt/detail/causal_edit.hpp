@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/dot_store.hpp>
+#include <phoenix/crdt/detail/dot_walk.hpp>
 
 namespace phoenix::crdt::detail {
 
@@ -50,8 +51,7 @@ public:
     /// Must be called instead of finish() if the edit threw. If `delta_store` lacks the last minted dot, removes that
     /// dot from the delta's context; otherwise, receivers would treat the write as removed. The edit may already have
     /// removed dots from the state. These dots are added to the delta's context, so that receivers remove them too.
-    template <class Store>
-    void finish_broken(const Store& delta_store);
+    [[gnu::cold]] void finish_broken(dot_source delta_store);
 
     [[nodiscard]] replica_slot here() const noexcept { return here_; }
 
@@ -65,9 +65,11 @@ private:
         if (dots.size() == 1) {
             delta_context_.insert(in_delta(dots[0]));
         } else if (dots.size() > 1) {
-            delta_context_.insert(dots.all(), context_);
+            tell_many_removed(dots);
         }
     }
+
+    void tell_many_removed(const dot_list& dots);
 
     dot_list superseded_;
     causal_context& context_;
@@ -76,17 +78,5 @@ private:
     replica_slot delta_here_;
     std::uint64_t last_minted_ = 0;
 };
-
-template <class Store>
-void causal_edit::finish_broken(const Store& delta_store) {
-    const compact_dot minted(delta_here_, last_minted_);
-    bool is_in_delta = last_minted_ == 0;
-    delta_store.for_each_dot([&](compact_dot each) { is_in_delta = is_in_delta || each == minted; });
-    if (!is_in_delta) {
-        delta_context_.remove_max(minted);
-    }
-    tell_removed(mine.removed);
-    mine.copy_detached(delta_context_, context_);
-}
 
 } // namespace phoenix::crdt::detail

@@ -5,6 +5,7 @@
 
 #include <phoenix/crdt/detail/dot_store.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
+#include <phoenix/crdt/detail/sorted_keys.hpp>
 
 #include <algorithm>
 #include <concepts>
@@ -57,9 +58,7 @@ public:
             entries_.emplace_back(d, std::forward<Source>(value));
             return;
         }
-        const auto index = lower_bound(d);
-        PHOENIX_ASSERT(index == entries_.end() || index->under != d, "a dot is minted once", d.counter());
-        entries_.insert(index, entry(d, std::forward<Source>(value)));
+        insert_among_others(entry(d, std::forward<Source>(value)));
     }
 
     void erase(compact_dot d) {
@@ -72,14 +71,15 @@ public:
     void join(const dot_fun& theirs, const join_scope& scope, dot_changes& changes) {
         changes.added.make_room(theirs.size());
         changes.removed.make_room(size());
-        const auto went = [&](const entry& mine) {
-            if (!scope.they_saw(mine.under) || theirs.find(scope.to_theirs(mine.under)) != nullptr) {
-                return false;
+        entry* kept = entries_.begin();
+        for (entry& mine : entries_) {
+            if (scope.they_saw(mine.under) && theirs.find(scope.to_theirs(mine.under)) == nullptr) {
+                changes.removed.push_back(mine.under);
+            } else if (entry* const target = kept++; target != &mine) {
+                *target = std::move(mine);
             }
-            changes.removed.push_back(mine.under);
-            return true;
-        };
-        entries_.truncate(std::remove_if(entries_.begin(), entries_.end(), went));
+        }
+        entries_.truncate(kept);
         for (const entry& each : theirs.entries_) {
             const compact_dot d = scope.to_mine(each.under);
             if (!scope.we_saw(d)) {
@@ -108,28 +108,24 @@ public:
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(entries_); }
 
     [[nodiscard]] bool equals(const dot_fun& theirs, const slot_map& slots) const {
-        return size() == theirs.size() && std::ranges::all_of(entries_, [&](const entry& each) {
-                   const Value* const found =
-                       slots.knows(each.under) ? theirs.find(slots(each.under)) : nullptr;
-                   return found != nullptr && *found == each.value;
-               });
+        if (size() != theirs.size()) {
+            return false;
+        }
+        for (const entry& each : entries_) {
+            const Value* const found = slots.knows(each.under) ? theirs.find(slots(each.under)) : nullptr;
+            if (found == nullptr || !(*found == each.value)) {
+                return false;
+            }
+        }
+        return true;
     }
 
     void write(byte_writer& out, const slot_ranks& ranks) const {
         out.write_varint(size());
         if (size() == 1) [[likely]] {
-            write_dot(out, ranks(entries_.front().under));
-            write_value(out, entries_.front().value);
-            return;
-        }
-        short_vector<std::pair<compact_dot, const Value*>, 4> sorted;
-        for (const entry& each : entries_) {
-            sorted.emplace_back(ranks(each.under), &each.value);
-        }
-        std::ranges::sort(sorted, {}, [](const auto& each) { return each.first; });
-        for (const auto& [ranked, value] : sorted) {
-            write_dot(out, ranked);
-            write_value(out, *value);
+            write_entry(out, ranks, entries_.front());
+        } else if (!empty()) {
+            write_sorted(out, ranks);
         }
     }
 
@@ -147,8 +143,41 @@ public:
     }
 
 private:
-    [[nodiscard]] auto lower_bound(compact_dot d) const noexcept {
-        return std::ranges::lower_bound(entries_, d, {}, &entry::under);
+    [[nodiscard]] const entry* lower_bound(compact_dot d) const noexcept {
+        const entry* first = entries_.begin();
+        for (std::size_t count = size(); count > 0;) {
+            const std::size_t half = count / 2;
+            if (first[half].under.word() < d.word()) {
+                first += half + 1;
+                count -= half + 1;
+            } else {
+                count = half;
+            }
+        }
+        return first;
+    }
+
+    [[gnu::noinline]] void insert_among_others(entry&& added) {
+        const entry* const index = lower_bound(added.under);
+        PHOENIX_ASSERT(index == entries_.end() || index->under != added.under, "a dot is minted once",
+                       added.under.counter());
+        entries_.insert(index, std::move(added));
+    }
+
+    static void write_entry(byte_writer& out, const slot_ranks& ranks, const entry& written) {
+        write_dot(out, ranks(written.under));
+        write_value(out, written.value);
+    }
+
+    [[gnu::cold]] void write_sorted(byte_writer& out, const slot_ranks& ranks) const {
+        entry_pointers<entry> sorted;
+        for (const entry& each : entries_) {
+            sorted.all.push_back({ranks(each.under).word(), &each});
+        }
+        sort_by_rank({sorted.all.begin(), sorted.all.size()});
+        for (const entry* const each : sorted) {
+            write_entry(out, ranks, *each);
+        }
     }
 
     storage entries_;

@@ -64,6 +64,17 @@ public:
     /// Changes the position of a dot. Does nothing if the dot is absent.
     void move(compact_dot d, std::uint32_t position) noexcept;
 
+    /// Inserts the dots that `changes` has gained since `mark` at `position`, and erases those that it has lost.
+    void apply(const dot_changes& changes, dot_changes::mark mark, std::uint32_t position);
+
+    /// Returns the sorted positions of `dots`, whose slots `to_mine` translates. If `scope` is not null, skips the dots
+    /// for which scope->we_saw() is false.
+    [[nodiscard]] index_list find_all(const causal_context& dots, const slot_map& to_mine,
+                                      const join_scope* scope) const;
+
+    /// Calls prefetch() for the dots that both sides of a join have seen.
+    void prefetch_common(const join_scope& scope) const noexcept;
+
     // --- The next functions handle whole pages or chapters where they can, and never read the map's entries.
 
     /// Precondition: this index has all dots of `part`.

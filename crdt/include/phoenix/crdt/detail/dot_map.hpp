@@ -212,51 +212,7 @@ public:
         entries_.tidy();
     }
 
-    void join(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
-        if (can_detach() && scope.their_count() > size() / 2) [[unlikely]] {
-            detach_removed(theirs, scope, changes);
-        }
-        const bool drops = !empty() && scope.overlap();
-        const bool drops_later = drops && entries_.prepare_index(scope.their_count());
-        if (drops && !drops_later) {
-            drop_removed(theirs, scope, changes);
-        } else if (drops && theirs.size() > 1) {
-            entries_.prefetch_dots(scope);
-        }
-        if (!scope.overlap()) {
-            // Each entry of `theirs` adds at least one dot.
-            changes.added.make_room(theirs.size());
-        }
-        iterator at = theirs.begin();
-        // Prefetching pays off only if the cache misses of several lookups can overlap.
-        iterator ahead = theirs.size() > 1 ? at : theirs.end();
-        for (; at != theirs.end(); ++at) {
-            if (at == ahead) {
-                ahead = entries_.prefetch(ahead, theirs.end(),
-                                          [](const entry& one) -> sought<Key> { return one.key; });
-            }
-            const entry& each = *at;
-            bool any_new = !scope.overlap();
-            if (!any_new) {
-                each.store.for_each_dot(
-                    [&](compact_dot d) { any_new = any_new || !scope.we_saw(scope.to_mine(d)); });
-            }
-            const auto take = [&](Store& mine) {
-                mine.join(each.store, scope, changes);
-            };
-            if (any_new) {
-                const auto found = entries_.find_or_add(each.key);
-                update_at(found.here.store, found.index, changes, take);
-            } else if (const std::uint32_t index = entries_.find(each.key); index != no_position) {
-                // Their entry has no new dots, so do not create an entry that would have to be removed again.
-                update_at(entries_.at(index).store, index, changes, take);
-            }
-        }
-        if (drops_later) {
-            drop_rest(theirs, scope, changes);
-        }
-        entries_.tidy();
-    }
+    void join(const dot_map& theirs, const join_scope& scope, dot_changes& changes);
 
     /// Calls visit(key) once for each key that a join with `theirs` may change. Scans this map only if that join would
     /// scan or index it, too. If `scope` is null, visits all keys of both maps.
@@ -274,8 +230,7 @@ public:
             }
         };
         if (scope != nullptr && entries_.prefers_index(scope->their_count())) {
-            for (const std::uint32_t index :
-                 entries_.indices_of(scope->theirs(), scope->to_mine(), [](compact_dot) { return true; })) {
+            for (const std::uint32_t index : entries_.indices_of(scope->theirs(), scope->to_mine())) {
                 visit_mine(entries_.at(index));
             }
             return;
@@ -287,39 +242,9 @@ public:
         }
     }
 
-    [[nodiscard]] dot_map restricted(const slot_map& slots, const causal_context& wanted) const {
-        dot_map kept;
-        const auto keep = [&](const entry& each) {
-            Store part = each.store.restricted(slots, wanted);
-            if (!part.empty()) {
-                kept.add(each.key, std::move(part));
-            }
-        };
-        if (entries_.prefers_index(wanted.count())) {
-            const slot_map to_mine(slots, wanted.slot_count());
-            for (const std::uint32_t index :
-                 entries_.indices_of(wanted, to_mine, [](compact_dot) { return true; })) {
-                keep(entries_.at(index));
-            }
-            return kept;
-        }
-        for (const entry& each : entries_) {
-            // A nested set or map may find the dots faster in its own index.
-            bool any = detail::nested_keys(each.store) > 0;
-            if (!any) {
-                each.store.for_each_dot([&](compact_dot d) { any = any || is_wanted(d, slots, wanted); });
-            }
-            if (any) {
-                keep(each);
-            }
-        }
-        return kept;
-    }
+    [[nodiscard]] dot_map restricted(const slot_map& slots, const causal_context& wanted) const;
 
-    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        const std::size_t all = meter(entries_);
-        return meter.counts_garbage || empty() ? all : all - all / size() * (size() - present_);
-    }
+    [[nodiscard, gnu::cold]] std::size_t heap_bytes(heap_meter meter) const;
 
     [[nodiscard]] bool equals(const dot_map& theirs, const slot_map& slots) const {
         return size() == theirs.size() && std::all_of(begin(), end(), [&](const entry& each) {
@@ -328,42 +253,13 @@ public:
                });
     }
 
-    [[nodiscard]] std::vector<const entry*> sorted() const {
+    [[nodiscard]] entry_pointers<entry> sorted() const {
         return sorted_entries(entries_, [](const entry& each) -> const Key& { return each.key; });
     }
 
-    void write(byte_writer& out, const slot_ranks& ranks) const {
-        out.write_varint(size());
-        if (empty()) {
-            return;
-        }
-        for (const entry* each : sorted()) {
-            write_value(out, each->key);
-            each->store.write(out, ranks);
-        }
-    }
+    void write(byte_writer& out, const slot_ranks& ranks) const;
 
-    [[nodiscard]] static dot_map read(byte_reader& in, const causal_context& context) {
-        dot_map made;
-        const Key* previous = nullptr;
-        std::size_t left = in.read_count(3, "entries");
-        // The count comes from untrusted bytes, so do not reserve memory for all entries.
-        constexpr std::size_t most_reserved = 4096;
-        made.entries_.reserve(std::min(left, most_reserved));
-        for (; left > 0; --left) {
-            const std::size_t at = in.position();
-            Key key = read_ordered<Key>(in);
-            if (previous != nullptr && !key_less<Key>()(*previous, key)) {
-                byte_reader::fail_at(at, "keys in ascending order, each once");
-            }
-            Store store = Store::read(in, context);
-            if (store.empty()) {
-                byte_reader::fail_at(at, "a key with at least one dot");
-            }
-            previous = &made.add(std::move(key), std::move(store)).key;
-        }
-        return made;
-    }
+    [[nodiscard]] static dot_map read(byte_reader& in, const causal_context& context);
 
 private:
     template <class...>
@@ -381,6 +277,15 @@ private:
 
     private:
         dot_map& map_;
+    };
+
+    /// The change of a join. Unlike lambdas, it lets all callers share one instance of update_at().
+    struct joining {
+        void operator()(Store& mine) const { mine.join(theirs, scope, changes); }
+
+        const Store& theirs;
+        const join_scope& scope;
+        dot_changes& changes;
     };
 
     void expect_idle() const {
@@ -404,6 +309,13 @@ private:
         return made;
     }
 
+    [[gnu::noinline]] void add_part(const entry& whole, const slot_map& slots, const causal_context& wanted) {
+        Store part = whole.store.restricted(slots, wanted);
+        if (!part.empty()) {
+            add(whole.key, std::move(part));
+        }
+    }
+
     template <class Change>
     void update_at(Store& store, std::uint32_t index, dot_changes& changes, Change&& change) {
         const auto mark = changes.now();
@@ -425,24 +337,10 @@ private:
         present_ -= was_present;
         compactable_ += count_compactable(store);
         if (entries_.has_dot_index()) {
-            index_changes(index, changes, mark);
+            entries_.index_changes(changes, mark, index);
         }
         if (store.empty()) {
             entries_.take_out(index);
-        }
-    }
-
-    void index_changes(std::uint32_t index, const dot_changes& changes, dot_changes::mark mark) noexcept {
-        // Additions come first: a dot that was added and removed in the same update is in both lists.
-        for (std::size_t i = mark.added; i < changes.added.size(); ++i) {
-            entries_.index_dot(changes.added[i], index);
-        }
-        for (std::size_t i = mark.removed; i < changes.removed.size(); ++i) {
-            entries_.unindex_dot(changes.removed[i]);
-        }
-        for (const detached_dots* each = changes.detached.get(); each != mark.detached;
-             each = each->next.get()) {
-            entries_.unindex_dots(*each->dots);
         }
     }
 
@@ -478,7 +376,8 @@ private:
         entry& each = entries_.at(index);
         if (theirs.entries_.find(each.key) == no_position) {
             const Store nothing;
-            update_at(each.store, index, changes, [&](Store& mine) { mine.join(nothing, scope, changes); });
+            const joining take{nothing, scope, changes};
+            update_at(each.store, index, changes, take);
         }
     }
 
@@ -520,10 +419,7 @@ private:
             drop_removed(theirs, scope, changes);
             return;
         }
-        const auto both_saw = [&](compact_dot each) {
-            return scope.we_saw(each);
-        };
-        for (const std::uint32_t index : entries_.indices_of(scope.theirs(), scope.to_mine(), both_saw)) {
+        for (const std::uint32_t index : entries_.indices_of(scope.theirs(), scope.to_mine(), &scope)) {
             drop_at(index, theirs, scope, changes);
         }
     }
@@ -534,5 +430,115 @@ private:
     std::uint32_t compactable_ = 0;
     bool busy_ = false;
 };
+
+template <map_key Key, dot_store Store>
+void dot_map<Key, Store>::join(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
+    if (can_detach() && scope.their_count() > size() / 2) [[unlikely]] {
+        detach_removed(theirs, scope, changes);
+    }
+    const bool drops = !empty() && scope.overlap();
+    const bool drops_later = drops && entries_.prepare_index(scope.their_count());
+    if (drops && !drops_later) {
+        drop_removed(theirs, scope, changes);
+    } else if (drops && theirs.size() > 1) {
+        entries_.prefetch_dots(scope);
+    }
+    if (!scope.overlap()) {
+        // Each entry of `theirs` adds at least one dot.
+        changes.added.make_room(theirs.size());
+    }
+    iterator at = theirs.begin();
+    // Prefetching pays off only if the cache misses of several lookups can overlap.
+    iterator ahead = theirs.size() > 1 ? at : theirs.end();
+    for (; at != theirs.end(); ++at) {
+        if (at == ahead) {
+            ahead = entries_.prefetch(ahead, theirs.end(),
+                                      [](const entry& one) -> sought<Key> { return one.key; });
+        }
+        const entry& each = *at;
+        bool any_new = !scope.overlap();
+        if (!any_new) {
+            each.store.for_each_dot(
+                [&](compact_dot d) { any_new = any_new || !scope.we_saw(scope.to_mine(d)); });
+        }
+        const joining take{each.store, scope, changes};
+        if (any_new) {
+            const auto found = entries_.find_or_add(each.key);
+            update_at(found.here.store, found.index, changes, take);
+        } else if (const std::uint32_t index = entries_.find(each.key); index != no_position) {
+            // Their entry has no new dots, so do not create an entry that would have to be removed again.
+            update_at(entries_.at(index).store, index, changes, take);
+        }
+    }
+    if (drops_later) {
+        drop_rest(theirs, scope, changes);
+    }
+    entries_.tidy();
+}
+
+template <map_key Key, dot_store Store>
+dot_map<Key, Store> dot_map<Key, Store>::restricted(const slot_map& slots,
+                                                    const causal_context& wanted) const {
+    dot_map kept;
+    if (entries_.prefers_index(wanted.count())) {
+        const slot_map to_mine(slots, wanted.slot_count());
+        for (const std::uint32_t index : entries_.indices_of(wanted, to_mine)) {
+            kept.add_part(entries_.at(index), slots, wanted);
+        }
+        return kept;
+    }
+    for (const entry& each : entries_) {
+        // A nested set or map may find the dots faster in its own index.
+        bool any = detail::nested_keys(each.store) > 0;
+        if (!any) {
+            each.store.for_each_dot([&](compact_dot d) { any = any || is_wanted(d, slots, wanted); });
+        }
+        if (any) {
+            kept.add_part(each, slots, wanted);
+        }
+    }
+    return kept;
+}
+
+template <map_key Key, dot_store Store>
+void dot_map<Key, Store>::write(byte_writer& out, const slot_ranks& ranks) const {
+    out.write_varint(size());
+    if (empty()) {
+        return;
+    }
+    for (const entry* each : sorted()) {
+        write_value(out, each->key);
+        each->store.write(out, ranks);
+    }
+}
+
+template <map_key Key, dot_store Store>
+dot_map<Key, Store> dot_map<Key, Store>::read(byte_reader& in, const causal_context& context) {
+    dot_map made;
+    const Key* previous = nullptr;
+    std::size_t left = in.read_count(3, "entries");
+    // The count comes from untrusted bytes, so do not reserve memory for all entries.
+    constexpr std::size_t most_reserved = 4096;
+    made.entries_.reserve(std::min(left, most_reserved));
+    for (; left > 0; --left) {
+        const std::size_t at = in.position();
+        Key key = read_ordered<Key>(in);
+        if (previous != nullptr && !key_less<Key>()(*previous, key)) {
+            byte_reader::fail_at(at, "keys in ascending order, each once");
+        }
+        Store store = Store::read(in, context);
+        if (store.empty()) {
+            byte_reader::fail_at(at, "a key with at least one dot");
+        }
+        previous = &made.add(std::move(key), std::move(store)).key;
+    }
+    return made;
+}
+
+template <map_key Key, dot_store Store>
+std::size_t dot_map<Key, Store>::heap_bytes(heap_meter meter) const {
+    const std::size_t all = meter(entries_);
+    return meter.counts_garbage || empty() ? all : all - all / size() * (size() - present_);
+}
 
 } // namespace phoenix::crdt::detail

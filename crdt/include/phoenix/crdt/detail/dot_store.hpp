@@ -7,6 +7,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/causal_context.hpp>
+#include <phoenix/crdt/detail/owner.hpp>
 #include <phoenix/crdt/detail/slot_array.hpp>
 
 #include <array>
@@ -33,11 +34,7 @@ public:
     }
 
     /// Like into(), but changes neither context.
-    slot_map(const causal_context& from, const causal_context& to) : slot_map(from.slot_count()) {
-        for (std::size_t slot = 0; slot < slots_.size(); ++slot) {
-            slots_[slot] = to.find_slot(from.replica(static_cast<replica_slot>(slot)));
-        }
-    }
+    slot_map(const causal_context& from, const causal_context& to);
 
     /// Inverts `forward`, which maps to a context with `size` slots. If the inverse is not needed, `size` can be 0. The
     /// new map is then empty, and must not be used.
@@ -68,22 +65,19 @@ private:
     slot_array slots_;
 };
 
+struct dot_changes;
+
 /// The two sides of a join: `mine` is changed, `theirs` is only read.
 class join_scope {
 public:
-    join_scope(causal_context& mine, const causal_context& theirs)
-        : mine_(mine), theirs_(theirs), to_mine_(slot_map::into(mine, theirs)),
-          to_theirs_(to_mine_, theirs.slot_count() > most_scanned ? mine.slot_count() : 0) {
-        const std::size_t slots = theirs.slot_count();
-        for (std::size_t slot = 0; slot < slots; ++slot) {
-            const auto from = static_cast<replica_slot>(slot);
-            const dot_intervals& known = theirs.known(from);
-            if (!known.empty()) {
-                their_count_ += known.count();
-                overlap_ = overlap_ || mine.known(to_mine_[from]).meets(known);
-            }
-        }
-    }
+    /// Adds the replicas of `theirs` to `mine`, and reserves the memory for finish().
+    join_scope(causal_context& mine, const causal_context& theirs);
+
+    /// Joins their context into mine, once the store has been joined. Does not throw.
+    void finish() const;
+
+    /// Replaces finish() if the store's join has thrown. Marks the dots added so far as seen, so that the state is valid.
+    void finish_broken(const dot_changes& changes) const;
 
     /// True if their context contains the dot `mine`, whose slot refers to my context.
     [[nodiscard]] bool they_saw(compact_dot mine) const noexcept {
@@ -120,7 +114,7 @@ public:
 private:
     static constexpr std::size_t most_scanned = 8;
 
-    const causal_context& mine_;
+    causal_context& mine_;
     const causal_context& theirs_;
     slot_map to_mine_;
     /// The inverse of `to_mine_`. Empty if their context has few slots. In that case, to_theirs() searches `to_mine_`,
@@ -170,7 +164,7 @@ private:
 
     std::size_t size_ = 0;
     std::array<compact_dot, 4> few_;
-    std::unique_ptr<std::vector<compact_dot>> more_;
+    owner<std::vector<compact_dot>> more_;
 };
 
 /// The dots of large tables that were removed as a whole. See dot_index.hpp.
@@ -199,6 +193,9 @@ struct dot_changes {
 
     /// Inserts the detached dots into `target`. Their slots refer to the context `named`.
     void copy_detached(causal_context& target, const causal_context& named) const;
+
+    /// Like copy_detached(), for all removed dots.
+    void copy_removed(causal_context& target, const causal_context& named) const;
 };
 
 /// The position of each replica in the sorted order that serialized states use.
@@ -207,21 +204,13 @@ public:
     explicit slot_ranks(const causal_context& context) : ranks_(context.slot_count()) {
         if (ranks_.size() <= 1) [[likely]] {
             ranks_[0] = 0;
-            return;
-        }
-        std::uint16_t rank = 0;
-        for (const replica_slot slot : context.sorted_slots()) {
-            ranks_[slot] = rank++;
+        } else {
+            rank_all(context);
         }
     }
 
     /// Ranks only the replicas of `part`. Precondition: `context` has a slot for each of them.
-    slot_ranks(const causal_context& context, const causal_context& part) : ranks_(context.slot_count()) {
-        std::uint16_t rank = 0;
-        for (const replica_slot slot : part.sorted_slots()) {
-            ranks_[context.find_slot(part.replica(slot))] = rank++;
-        }
-    }
+    slot_ranks(const causal_context& context, const causal_context& part);
 
     [[nodiscard]] std::uint16_t operator[](replica_slot slot) const noexcept { return ranks_[slot]; }
 
@@ -231,6 +220,8 @@ public:
     }
 
 private:
+    void rank_all(const causal_context& context);
+
     /// Uninitialized for replicas without dots.
     slot_array ranks_;
 };

@@ -11,21 +11,50 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <span>
 #include <vector>
 
 namespace phoenix::crdt::detail {
 
 class dot_index;
 
-/// A visitor for for_each_dot() that counts the dots in each slot.
-struct dot_counter {
-    std::span<std::size_t> counts;
+/// A visitor for for_each_dot(), for work that is too rare to be compiled for each store.
+class dot_visitor {
+public:
+    virtual void operator()(compact_dot each) = 0;
 
-    void operator()(compact_dot each) const noexcept { ++counts[each.slot()]; }
+    /// Takes the dots of a large table.
+    virtual void add_all(const dot_index& dots) = 0;
 
-    void add_all(const dot_index& dots) const noexcept;
+protected:
+    ~dot_visitor() = default;
+};
+
+/// A reference to a dot store of any type.
+class dot_source {
+public:
+    template <class Store>
+    [[nodiscard]] static dot_source of(const Store& store) noexcept {
+        return {&store, [](const void* erased, dot_visitor& visitor) {
+                    static_cast<const Store*>(erased)->for_each_dot(visitor);
+                }};
+    }
+
+    void visit(dot_visitor& visitor) const { for_each_dot_(store_, visitor); }
+
+    // `context` is that of the state which contains the store.
+
+    [[nodiscard]] causal_context dots(const causal_context& context) const;
+    [[nodiscard]] std::vector<std::size_t> count_by_slot(const causal_context& context) const;
+    [[nodiscard]] std::size_t count(const causal_context& context) const;
+
+private:
+    using traversal = void (*)(const void* store, dot_visitor& visitor);
+
+    dot_source(const void* store, traversal for_each_dot) noexcept
+        : store_(store), for_each_dot_(for_each_dot) {}
+
+    const void* store_;
+    traversal for_each_dot_;
 };
 
 /// A visitor for for_each_dot() that gathers all dots except those of counters' resets, which stand for removals.
@@ -35,42 +64,8 @@ struct data_collector {
     void operator()(compact_dot each) { found.push_back(each); }
 };
 
-/// A visitor for for_each_dot() that gathers all dots. Their slots refer to the context `named`.
-struct dot_collector {
-    const causal_context& named;
-    /// The dots of large tables, and all others.
-    causal_context found = {};
-    std::vector<compact_dot> single = {};
-
-    void operator()(compact_dot each);
-
-    void add_all(const dot_index& dots);
-};
-
-/// A visitor for for_each_dot() that finds the lowest `count` dots from `first` to `last`. It may find further ones in
-/// that range, in any order.
-struct dot_search {
-    compact_dot first;
-    compact_dot last;
-    std::size_t count;
-    std::vector<compact_dot> found = {};
-    /// The number of large tables that the search has met, and of the dots outside them.
-    std::size_t large_tables = 0;
-    std::size_t other_dots = 0;
-
-    void operator()(compact_dot each);
-
-    void add_all(const dot_index& dots);
-
-    /// Lowers `last` if far more than `count` dots were found.
-    void narrow();
-};
-
 class dot_walk {
 public:
-    /// Runs a search in the state's store.
-    using finder = std::function<void(dot_search&)>;
-
     struct step {
         causal_context live;
         /// Further dots for the context of the slice.
@@ -79,7 +74,7 @@ public:
     };
 
     /// Returns about `count` live dots, or as many intervals of removed ones. `context` is that of the state.
-    [[nodiscard]] step next(const causal_context& context, std::size_t count, const finder& find);
+    [[nodiscard]] step next(const causal_context& context, std::size_t count, const dot_source& store);
 
     /// After the last step of next(): true if the steps have missed changes of the state, which has `live` live dots.
     [[nodiscard]] bool has_missed(const causal_context& context, std::uint64_t live) const;
@@ -88,13 +83,13 @@ public:
     void add_missed(const causal_context& context, const causal_context& live, step& last) const;
 
     /// Returns exactly `count` live dots, except in the last step, which has fewer. The state must not change.
-    [[nodiscard]] step next_live(const causal_context& context, std::size_t count, const finder& find);
+    [[nodiscard]] step next_live(const causal_context& context, std::size_t count, const dot_source& store);
 
     /// Returns the whole context, and at least one live dot of each replica that has any.
-    [[nodiscard]] static step outline(const causal_context& context, const finder& find);
+    [[nodiscard]] static step outline(const causal_context& context, const dot_source& store);
 
     /// True if the store contains a large table, and so few dots outside such tables that each step can visit them.
-    [[nodiscard]] static bool has_large_table(const finder& find);
+    [[nodiscard]] static bool has_large_table(const dot_source& store);
 
 private:
     struct range {
@@ -105,11 +100,11 @@ private:
 
     /// Returns about `count` live dots of the laps.
     [[nodiscard]] causal_context advance(const causal_context& context, std::size_t count,
-                                         const finder& find);
+                                         const dot_source& store);
     /// Fills `lap_` with the dots that no lap has covered, and returns their number.
     std::uint64_t begin_lap(const causal_context& context);
     /// Moves up to `count` live dots from `lap_` to `live`, and reduces `count`. Returns the ranges that it has passed.
-    causal_context take_live(const causal_context& context, std::size_t& count, const finder& find,
+    causal_context take_live(const causal_context& context, std::size_t& count, const dot_source& store,
                              causal_context& live);
     void note_removed(const causal_context& removed);
     [[nodiscard]] causal_context take_removed(std::size_t count);

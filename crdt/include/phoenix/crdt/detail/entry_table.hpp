@@ -30,7 +30,6 @@
 #include <iterator>
 #include <memory>
 #include <new>
-#include <span>
 #include <utility>
 #include <vector>
 
@@ -58,7 +57,7 @@ public:
 
         explicit iterator(const entry_table& of) noexcept : of_(&of) {
             if (of.tables_ == nullptr) {
-                enter(of.few_);
+                enter(of.few_.begin(), of.few_.size());
             }
             skip_holes();
         }
@@ -84,10 +83,10 @@ public:
         friend bool operator==(const iterator& a, const iterator& b) noexcept { return a.at_ == b.at_; }
 
     private:
-        void enter(std::span<const entry> run) noexcept {
-            at_ = run.data();
-            run_end_ = at_ + run.size();
-            indices_seen_ += run.size();
+        void enter(const entry* run, std::size_t count) noexcept {
+            at_ = run;
+            run_end_ = run + count;
+            indices_seen_ += count;
         }
 
         void skip_holes() noexcept {
@@ -102,7 +101,8 @@ public:
                     at_ = nullptr;
                     return;
                 }
-                enter(of_->tables_->entries.run_from(indices_seen_));
+                const blocks<entry>& all = of_->tables_->entries;
+                enter(&all[indices_seen_], all.run_length(indices_seen_));
             }
         }
 
@@ -289,20 +289,7 @@ public:
 
     /// Removes all entries except those at the distinct places `kept`, and records their dots in `changes`. If this
     /// throws, nothing changes. Precondition: large_index() is not null.
-    [[gnu::cold]] void detach(const index_list& kept, dot_changes& changes) {
-        detached_list gone(new detached_dots());
-        entry_table rest;
-        for (const std::uint32_t index : kept) {
-            rest.add(at(index).key, Store(at(index).store));
-        }
-        for (const entry& each : rest) {
-            each.store.for_each_dot([this](compact_dot d) { unindex_dot(d); });
-        }
-        gone->dots = std::move(tables_->by_dot);
-        gone->next = std::move(changes.detached);
-        changes.detached = std::move(gone);
-        *this = std::move(rest);
-    }
+    [[gnu::cold]] void detach(const index_list& kept, dot_changes& changes);
 
     /// Call index_dot() for each dot that was added to an entry, and unindex_dot() for each dot that was removed.
     void index_dot(compact_dot d, std::uint32_t index) noexcept {
@@ -317,9 +304,13 @@ public:
         }
     }
 
-    void unindex_dots(const dot_index& dots) noexcept {
-        if (has_dot_index()) {
-            tables_->by_dot->erase_all(dots);
+    /// Like these two, for all changes since `mark`. Precondition: has_dot_index().
+    [[gnu::noinline]] void index_changes(const dot_changes& changes, dot_changes::mark mark,
+                                         std::uint32_t index) noexcept {
+        try {
+            tables_->by_dot->apply(changes, mark, index);
+        } catch (const std::bad_alloc&) {
+            tables_->by_dot.reset();
         }
     }
 
@@ -336,33 +327,17 @@ public:
         return prefers_index(dots);
     }
 
-    /// Returns the places of the entries that hold one of `dots`. Each dot is first translated with `to_mine`, and is
-    /// skipped unless `wanted(dot)` is true. Precondition: prefers_index() returned true.
-    template <class Wanted>
+    /// See dot_index::find_all(). Precondition: prefers_index() returned true.
     [[nodiscard]] index_list indices_of(const causal_context& dots, const slot_map& to_mine,
-                                        Wanted&& wanted) const {
-        index_list found;
-        for_each_translated(dots, to_mine, [&](compact_dot each) {
-            const std::uint32_t index = wanted(each) ? tables_->by_dot->find(each) : no_position;
-            if (index != no_position) {
-                found.push_back(index);
-            }
-        });
-        if (found.size() > 1) {
-            sort_indices(found);
-        }
-        return found;
+                                        const join_scope* scope = nullptr) const {
+        return tables_->by_dot->find_all(dots, to_mine, scope);
     }
 
     /// Prefetches the part of the index by dot that a join will read when it removes dots. Precondition:
     /// prefers_index() returned true.
     void prefetch_dots(const join_scope& scope) const noexcept {
         if (size_ >= least_prefetched) {
-            for_each_translated(scope.theirs(), scope.to_mine(), [&](compact_dot each) {
-                if (scope.we_saw(each)) {
-                    tables_->by_dot->prefetch(each);
-                }
-            });
+            tables_->by_dot->prefetch_common(scope);
         }
     }
 
@@ -444,22 +419,6 @@ private:
 
     [[nodiscard]] static std::uint64_t hash_of(sought<Key> key) { return key_hash<Key>()(key); }
 
-    /// Visits the dots in `dots`, translated with `to_mine`. Skips a dot if its replica has no slot here.
-    template <class Visitor>
-    static void for_each_translated(const causal_context& dots, const slot_map& to_mine, Visitor&& visit) {
-        for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
-            const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
-            if (mine == no_slot) {
-                continue;
-            }
-            for (const interval& part : dots.known(static_cast<replica_slot>(slot))) {
-                for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
-                    visit(compact_dot(mine, counter));
-                }
-            }
-        }
-    }
-
     /// Frees a key that is about to be overwritten. After a plain assignment, a std::string would keep its buffer.
     static void release_key(entry& gone) noexcept {
         if constexpr (std::is_nothrow_move_constructible_v<Key>) {
@@ -468,8 +427,9 @@ private:
     }
 
     [[nodiscard]] std::uint32_t find_among_few(sought<Key> key) const {
-        const std::span<const entry> all = few_;
-        for (std::uint32_t index = 0; index < all.size(); ++index) {
+        const entry* const all = few_.begin();
+        const std::size_t count = few_.size();
+        for (std::uint32_t index = 0; index < count; ++index) {
             if (key_equal<Key>()(all[index].key, key)) {
                 return index;
             }
@@ -526,78 +486,18 @@ private:
         }
     }
 
-    [[gnu::noinline]] void index_dots() noexcept {
-        try {
-            tables_->by_dot = make_reclaimed<dot_index>();
-        } catch (const std::bad_alloc&) {
-            return;
-        }
-        for (std::uint32_t index = 0; index < tables_->entries.size() && has_dot_index(); ++index) {
-            tables_->entries[index].store.for_each_dot([&](compact_dot each) { index_dot(each, index); });
-        }
-    }
+    [[gnu::noinline]] void index_dots() noexcept;
 
     [[nodiscard]] bool has_many_holes() const noexcept {
         return tables_->entries.size() > 2 * size_ + most_scanned;
     }
 
     /// Unless the table is small enough to be rebuilt, gives up two places for each removed key.
-    [[gnu::noinline]] void remove_holes() {
-        tables& in = *tables_;
-        while (size_ > most_walked / 2 && in.holes.size() > 0 && has_many_holes()) {
-            if (entry& last = in.entries.back(); !last.store.empty()) {
-                const std::uint32_t to = in.holes.back();
-                in.entries[to] = std::move(last);
-                last = entry{};
-                in.pop_hole();
-                in.by_key.move(static_cast<std::uint32_t>(in.entries.size() - 1), to);
-                if (has_dot_index()) {
-                    in.entries[to].store.for_each_dot([&](compact_dot each) { in.by_dot->move(each, to); });
-                }
-            }
-            in.entries.pop_back();
-            in.skip_stale_holes();
-        }
-        in.by_key.truncate(in.entries.size());
-        if (has_many_holes()) {
-            rebuild();
-        }
-    }
+    [[gnu::cold, gnu::noinline]] void remove_holes();
 
     /// Moves all entries into new storage without holes: a plain array for a few entries, otherwise a new `tables`
     /// object. Everything that may throw happens before the first store is moved.
-    [[gnu::noinline]] void rebuild() {
-        const auto for_each_entry = [this](auto&& visit) {
-            std::uint32_t to = 0;
-            const std::size_t count = indices();
-            for (std::size_t index = 0; index < count; ++index) {
-                if (entry& each = at(index); !each.store.empty()) {
-                    visit(each, to++);
-                }
-            }
-        };
-        if (size_ < most_scanned) {
-            one_or_many<entry> made;
-            for_each_entry([&](const entry& /*each*/, std::uint32_t /*to*/) { made.grow(); });
-            for_each_entry([&](entry& each, std::uint32_t to) { made[to].key = std::move(each.key); });
-            for_each_entry([&](entry& each, std::uint32_t to) { made[to].store = std::move(each.store); });
-            few_ = std::move(made);
-            tables_.reset();
-            return;
-        }
-        auto made = make_reclaimed<tables>(size_ + 1);
-        for_each_entry([&](const entry& each, std::uint32_t to) {
-            const std::uint64_t hash = hash_of(each.key);
-            made->entries.grow();
-            made->by_key.make_room(hash, to);
-            made->by_key.insert(hash, to);
-        });
-        for_each_entry([&](entry& each, std::uint32_t to) { made->entries[to].key = std::move(each.key); });
-        for_each_entry(
-            [&](entry& each, std::uint32_t to) { made->entries[to].store = std::move(each.store); });
-        few_.clear();
-        tables_ = std::move(made);
-    }
+    [[gnu::cold, gnu::noinline]] void rebuild();
 
     one_or_many<entry> few_;
     reclaimed_ptr<tables> tables_;
@@ -614,6 +514,94 @@ entry_table<Key, Store>::entry_table(const entry_table& other) {
     for (const entry& each : other) {
         add(each.key, Store(each.store));
     }
+}
+
+template <map_key Key, dot_store Store>
+void entry_table<Key, Store>::detach(const index_list& kept, dot_changes& changes) {
+    detached_list gone(new detached_dots());
+    entry_table rest;
+    for (const std::uint32_t index : kept) {
+        rest.add(at(index).key, Store(at(index).store));
+    }
+    for (const entry& each : rest) {
+        each.store.for_each_dot([this](compact_dot d) { unindex_dot(d); });
+    }
+    gone->dots = std::move(tables_->by_dot);
+    gone->next = std::move(changes.detached);
+    changes.detached = std::move(gone);
+    *this = std::move(rest);
+}
+
+template <map_key Key, dot_store Store>
+void entry_table<Key, Store>::index_dots() noexcept {
+    try {
+        tables_->by_dot = make_reclaimed<dot_index>();
+    } catch (const std::bad_alloc&) {
+        return;
+    }
+    for (std::uint32_t index = 0; index < tables_->entries.size() && has_dot_index(); ++index) {
+        tables_->entries[index].store.for_each_dot([&](compact_dot each) { index_dot(each, index); });
+    }
+}
+
+template <map_key Key, dot_store Store>
+void entry_table<Key, Store>::remove_holes() {
+    tables& in = *tables_;
+    while (size_ > most_walked / 2 && in.holes.size() > 0 && has_many_holes()) {
+        if (entry& last = in.entries.back(); !last.store.empty()) {
+            const std::uint32_t to = in.holes.back();
+            in.entries[to] = std::move(last);
+            last = entry{};
+            in.pop_hole();
+            in.by_key.move(static_cast<std::uint32_t>(in.entries.size() - 1), to);
+            if (has_dot_index()) {
+                in.entries[to].store.for_each_dot([&](compact_dot each) { in.by_dot->move(each, to); });
+            }
+        }
+        in.entries.pop_back();
+        in.skip_stale_holes();
+    }
+    in.by_key.truncate(in.entries.size());
+    if (has_many_holes()) {
+        rebuild();
+    }
+}
+
+template <map_key Key, dot_store Store>
+void entry_table<Key, Store>::rebuild() {
+    entry_table made;
+    if (size_ >= most_scanned) {
+        made.tables_ = make_reclaimed<tables>(size_ + 1);
+    }
+    const std::size_t count = indices();
+    for (std::size_t index = 0; index < count; ++index) {
+        if (const entry& each = at(index); each.store.empty()) {
+            continue;
+        } else if (made.tables_ == nullptr) {
+            made.few_.grow();
+        } else {
+            const std::uint64_t hash = hash_of(each.key);
+            const auto to = static_cast<std::uint32_t>(made.tables_->entries.size());
+            made.tables_->entries.grow();
+            made.tables_->by_key.make_room(hash, to);
+            made.tables_->by_key.insert(hash, to);
+        }
+    }
+    const auto move_all = [&](auto move) {
+        for (std::size_t index = 0, to = 0; index < count; ++index) {
+            if (entry& each = at(index); !each.store.empty()) {
+                move(each, made.at(to++));
+            }
+        }
+    };
+    if constexpr (std::is_nothrow_move_assignable_v<Key>) {
+        move_all([](entry& from, entry& to) { to = std::move(from); });
+    } else {
+        move_all([](entry& from, entry& to) { to.key = std::move(from.key); });
+        move_all([](entry& from, entry& to) { to.store = std::move(from.store); });
+    }
+    made.size_ = size_;
+    *this = std::move(made);
 }
 
 } // namespace phoenix::crdt::detail

@@ -3,14 +3,15 @@
 // With at most one element, the vector is nearly as fast to construct, move and destroy as the element itself.
 #pragma once
 
+#include <phoenix/crdt/detail/owner.hpp>
 #include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
 #include <memory>
+#include <new>
 #include <utility>
-#include <vector>
 
 namespace phoenix::crdt::detail {
 
@@ -24,8 +25,7 @@ public:
     one_or_many() = default;
 
     one_or_many(const one_or_many& other)
-        : one_(other.one_), many_(other.many_ ? std::make_unique<list>(*other.many_) : nullptr),
-          has_one_(other.has_one_) {}
+        : one_(other.one_), many_(other.many_ ? other.many_->copy() : nullptr), has_one_(other.has_one_) {}
 
     one_or_many(one_or_many&& other) noexcept
         : one_(std::move(other.one_)), many_(std::move(other.many_)),
@@ -47,13 +47,13 @@ public:
 
     ~one_or_many() = default;
 
-    [[nodiscard]] std::size_t size() const noexcept { return many_ ? many_->size() : has_one_; }
+    [[nodiscard]] std::size_t size() const noexcept { return many_ ? many_->size : has_one_; }
 
     [[nodiscard]] bool empty() const noexcept { return size() == 0; }
 
-    [[nodiscard]] iterator begin() noexcept { return many_ ? many_->data() : &one_; }
+    [[nodiscard]] iterator begin() noexcept { return many_ ? many_->data : &one_; }
 
-    [[nodiscard]] const_iterator begin() const noexcept { return many_ ? many_->data() : &one_; }
+    [[nodiscard]] const_iterator begin() const noexcept { return many_ ? many_->data : &one_; }
 
     [[nodiscard]] iterator end() noexcept { return begin() + size(); }
 
@@ -90,20 +90,24 @@ public:
     void reserve(std::size_t elements) {
         if (elements > 1 || many_) {
             list& all = spread();
-            if (all.capacity() < elements) {
-                all.reserve(std::max(elements, 2 * all.capacity()));
+            if (all.capacity < elements) {
+                all.reallocate(std::max(elements, 2 * all.capacity));
             }
         }
     }
 
     /// Frees unused memory. Does nothing if that fails.
     void shrink_to_fit() {
-        if (many_) {
-            many_->shrink_to_fit();
+        if (many_ && many_->size < many_->capacity) {
+            try {
+                many_->reallocate(many_->size);
+            } catch (const std::bad_alloc&) {
+                // The elements stay where they are.
+            }
         }
     }
 
-    [[nodiscard]] std::size_t capacity() const noexcept { return many_ ? many_->capacity() : 1; }
+    [[nodiscard]] std::size_t capacity() const noexcept { return many_ ? many_->capacity : 1; }
 
     void append(const one_or_many& added) {
         reserve(size() + added.size());
@@ -114,23 +118,29 @@ public:
 
     void insert(const_iterator before, Value added) {
         const auto index = before - begin();
-        if (empty()) {
-            push_back(std::move(added));
-        } else {
-            list& all = spread();
-            all.insert(all.begin() + index, std::move(added));
-        }
+        grow();
+        std::move_backward(begin() + index, end() - 1, end());
+        begin()[index] = std::move(added);
     }
 
     void erase(const_iterator from, const_iterator to) {
+        if (from == to) {
+            return;
+        }
         if (many_) {
-            many_->erase(many_->begin() + (from - begin()), many_->begin() + (to - begin()));
-        } else if (from != to) {
+            many_->truncate(std::move(begin() + (to - begin()), end(), begin() + (from - begin())));
+        } else {
             clear();
         }
     }
 
-    void pop_back() { erase(end() - 1, end()); }
+    void pop_back() {
+        if (many_) {
+            many_->truncate(end() - 1);
+        } else {
+            clear();
+        }
+    }
 
     void clear() noexcept {
         many_.reset();
@@ -139,21 +149,71 @@ public:
     }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        return many_ ? meter(many_) : meter(one_);
+        return many_ ? heap_meter::block(sizeof(list)) + heap_meter::block(capacity() * sizeof(Value)) +
+                           meter.elements(*this)
+                     : meter(one_);
     }
 
 private:
-    using list = std::vector<Value>;
+    /// The elements on the heap. A std::vector would take several times as long to compile, for each type of entry.
+    struct list {
+        explicit list(std::size_t room) : data(std::allocator<Value>().allocate(room)), capacity(room) {}
+
+        list(const list&) = delete;
+        list& operator=(const list&) = delete;
+
+        ~list() {
+            truncate(data);
+            std::allocator<Value>().deallocate(data, capacity);
+        }
+
+        /// Precondition: there is room.
+        template <class... Source>
+        Value& append(Source&&... source) {
+            Value* const made =
+                ::new (static_cast<void*>(data + size)) Value(std::forward<Source>(source)...);
+            ++size;
+            return *made;
+        }
+
+        void truncate(Value* from) noexcept {
+            for (Value* each = from; each != data + size; ++each) {
+                each->~Value();
+            }
+            size = static_cast<std::size_t>(from - data);
+        }
+
+        /// Changes nothing if it throws.
+        [[gnu::noinline]] void reallocate(std::size_t room) {
+            list made(room);
+            for (Value* each = data; each != data + size; ++each) {
+                made.append(std::move_if_noexcept(*each));
+            }
+            std::swap(data, made.data);
+            std::swap(capacity, made.capacity);
+        }
+
+        [[nodiscard]] owner<list> copy() const {
+            owner<list> made(new list(size));
+            for (const Value* each = data; each != data + size; ++each) {
+                made->append(*each);
+            }
+            return made;
+        }
+
+        Value* data;
+        std::size_t size = 0;
+        std::size_t capacity;
+    };
 
     [[gnu::noinline]] Value& grow_many();
 
     /// Moves the elements to the heap, if they are not there yet.
     [[nodiscard]] list& spread() {
         if (!many_) {
-            auto made = std::make_unique<list>();
-            made->reserve(4);
+            owner<list> made(new list(4));
             if (has_one_) {
-                made->push_back(std::move(one_));
+                made->append(std::move(one_));
                 one_ = Value();
                 has_one_ = false;
             }
@@ -163,13 +223,17 @@ private:
     }
 
     Value one_{};
-    std::unique_ptr<list> many_;
+    owner<list> many_;
     bool has_one_ = false;
 };
 
 template <std::default_initializable Value>
 Value& one_or_many<Value>::grow_many() {
-    return spread().emplace_back();
+    list& all = spread();
+    if (all.size == all.capacity) {
+        all.reallocate(std::max<std::size_t>(2 * all.capacity, 1));
+    }
+    return all.append();
 }
 
 } // namespace phoenix::crdt::detail

@@ -152,7 +152,10 @@ private:
         for (Value& each : *this) {
             made.construct_last(std::move_if_noexcept(each));
         }
-        *this = std::move(made);
+        release();
+        data_ = std::exchange(made.data_, made.few_);
+        size_ = std::exchange(made.size_, 0);
+        capacity_ = capacity;
     }
 
     [[nodiscard]] static Value* allocate(std::size_t capacity) {
@@ -162,7 +165,7 @@ private:
     /// Precondition: there is room.
     template <class... Args>
     void construct_last(Args&&... args) {
-        std::construct_at(data_ + size_, std::forward<Args>(args)...);
+        ::new (static_cast<void*>(data_ + size_)) Value(std::forward<Args>(args)...);
         ++size_;
     }
 

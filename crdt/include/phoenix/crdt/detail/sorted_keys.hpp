@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/detail/short_vector.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -10,11 +11,17 @@
 #include <cstdint>
 #include <cstring>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
+
+namespace phoenix::crdt {
+class shared_string;
+class short_string;
+} // namespace phoenix::crdt
 
 namespace phoenix::crdt::detail {
 
@@ -53,13 +60,6 @@ private:
     std::optional<Key> previous_;
 };
 
-/// A sort key for strings: the eight bytes after their common prefix, which decide most comparisons.
-template <class Entry>
-struct string_rank {
-    std::uint64_t head;
-    const Entry* of;
-};
-
 /// Packs the eight bytes that begin at `at` into a big-endian integer. Bytes after the end of the text are zero.
 [[nodiscard]] inline std::uint64_t rank_bytes(std::string_view text, std::size_t at) noexcept {
     const std::string_view rest = text.substr(std::min(at, text.size()));
@@ -75,69 +75,77 @@ struct string_rank {
     return head;
 }
 
-/// Length of the longest common prefix. Precondition: `all` is not empty.
-template <class Entry, class KeyOf>
-[[nodiscard]] std::size_t shared_bytes(const std::vector<const Entry*>& all, KeyOf key) {
-    std::string_view shared = key(*all.front());
-    for (const Entry* each : all) {
-        const std::string_view text = key(*each);
-        const auto [end, other] = std::mismatch(shared.begin(), shared.end(), text.begin(), text.end());
-        shared = shared.substr(0, static_cast<std::size_t>(end - shared.begin()));
-    }
-    return shared.size();
-}
+/// True for Phoenix's strings and the standard ones. A class that merely converts to a string may have another order.
+template <class Key>
+inline constexpr bool is_ordered_as_text =
+    std::same_as<Key, std::string> || std::same_as<Key, std::string_view> ||
+    std::same_as<Key, short_string> || std::same_as<Key, shared_string>;
 
-template <class Entry, class KeyOf>
-void sort_strings(std::vector<const Entry*>& all, KeyOf key) {
-    const std::size_t shared = shared_bytes(all, key);
-    std::vector<string_rank<Entry>> ranked;
-    ranked.reserve(all.size());
-    for (const Entry* each : all) {
-        ranked.push_back({rank_bytes(key(*each), shared), each});
-    }
-    std::ranges::sort(ranked, [&](const string_rank<Entry>& a, const string_rank<Entry>& b) {
-        return a.head != b.head ? a.head < b.head : key(*a.of) < key(*b.of);
-    });
-    std::ranges::transform(ranked, all.begin(), &string_rank<Entry>::of);
-}
+// The sorts take pointers without a type, so that they are compiled once.
 
-/// Sorts copies of the keys, so that comparisons need not follow pointers.
-template <class Entry, class KeyOf>
-void sort_integers(std::vector<const Entry*>& all, KeyOf key) {
-    using ranked_entry = std::pair<std::remove_cvref_t<decltype(key(*all.front()))>, const Entry*>;
-    std::vector<ranked_entry> ranked;
-    ranked.reserve(all.size());
-    for (const Entry* each : all) {
-        ranked.emplace_back(key(*each), each);
-    }
-    std::ranges::sort(ranked, [](const ranked_entry& a, const ranked_entry& b) { return a.first < b.first; });
-    std::ranges::transform(ranked, all.begin(), &ranked_entry::second);
-}
+struct ranked_entry {
+    std::uint64_t rank;
+    const void* entry;
+};
 
-/// Pointers to the entries of a table, sorted by key(entry). Valid until the table changes.
+void sort_by_rank(std::span<ranked_entry> entries) noexcept;
+
+/// Overwrites the ranks.
+void sort_by_text(std::span<ranked_entry> entries, std::string_view (*text_of)(const void* entry));
+
+/// A range of `const Entry*`.
+template <class Entry>
+struct entry_pointers {
+    struct iterator {
+        [[nodiscard]] const Entry* operator*() const noexcept { return static_cast<const Entry*>(at->entry); }
+
+        void operator++() noexcept { ++at; }
+
+        bool operator==(const iterator&) const = default;
+
+        const ranked_entry* at;
+    };
+
+    [[nodiscard]] iterator begin() const noexcept { return {all.begin()}; }
+
+    [[nodiscard]] iterator end() const noexcept { return {all.end()}; }
+
+    short_vector<ranked_entry, 4> all;
+};
+
+/// Pointers to the entries of a table, sorted by KeyOf()(entry). Valid until the table changes.
 template <class Table, class KeyOf>
-[[nodiscard]] auto sorted_entries(const Table& table, KeyOf key) {
+[[nodiscard]] entry_pointers<typename Table::value_type> sorted_entries(const Table& table, KeyOf key) {
     using entry = typename Table::value_type;
-    std::vector<const entry*> sorted;
-    sorted.reserve(table.size());
-    for (const auto& each : table) {
-        sorted.push_back(&each);
-    }
-    using key_type = decltype(key(*sorted.front()));
-    static_assert(expect_portable_order<key_type>());
-    // For fewer keys than this, the special sorts are not worth their extra memory.
-    constexpr std::size_t many = 16;
-    if (sorted.size() >= many) {
-        if constexpr (std::convertible_to<key_type, std::string_view>) {
-            sort_strings(sorted, key);
-            return sorted;
-        } else if constexpr (std::integral<std::remove_cvref_t<key_type>>) {
-            sort_integers(sorted, key);
-            return sorted;
+    using key_type = std::remove_cvref_t<decltype(key(std::declval<const entry&>()))>;
+    static_assert(expect_portable_order<const key_type&>());
+    constexpr bool is_integer = std::integral<key_type> && sizeof(key_type) <= sizeof(std::uint64_t);
+    entry_pointers<entry> sorted;
+    sorted.all.reserve(table.size());
+    for (const entry& each : table) {
+        std::uint64_t rank = 0;
+        if constexpr (is_integer) {
+            // The sign bit is flipped, so that negative numbers come first.
+            rank = static_cast<std::uint64_t>(key(each)) ^ std::uint64_t{std::is_signed_v<key_type>} << 63;
         }
+        sorted.all.push_back({rank, &each});
     }
-    std::ranges::sort(sorted,
-                      [&](const entry* a, const entry* b) { return key_less<key_type>()(key(*a), key(*b)); });
+    if (sorted.all.size() < 2) {
+        return sorted;
+    }
+    const std::span<ranked_entry> all(sorted.all.begin(), sorted.all.size());
+    if constexpr (is_integer) {
+        sort_by_rank(all);
+    } else if constexpr (is_ordered_as_text<key_type>) {
+        sort_by_text(all, [](const void* each) -> std::string_view {
+            return KeyOf()(*static_cast<const entry*>(each));
+        });
+    } else {
+        std::sort(all.data(), all.data() + all.size(), [&](const ranked_entry& a, const ranked_entry& b) {
+            return key_less<key_type>()(key(*static_cast<const entry*>(a.entry)),
+                                        key(*static_cast<const entry*>(b.entry)));
+        });
+    }
     return sorted;
 }
 

@@ -1,0 +1,35 @@
+#include <phoenix/crdt/detail/causal_edit.hpp>
+
+#include <phoenix/crdt/detail/dot_index.hpp>
+
+namespace phoenix::crdt::detail {
+
+void causal_edit::tell_many_removed(const dot_list& dots) {
+    delta_context_.insert(dots.all(), context_);
+}
+
+void causal_edit::finish_broken(dot_source delta_store) {
+    // The edit may have failed for lack of memory, so the search allocates none.
+    struct search final : dot_visitor {
+        explicit search(compact_dot d) noexcept : sought(d) {}
+
+        void operator()(compact_dot each) override { is_found = is_found || each == sought; }
+
+        void add_all(const dot_index& dots) override {
+            is_found = is_found || dots.find(sought) != no_position;
+        }
+
+        compact_dot sought;
+        bool is_found = false;
+    };
+
+    search minted(compact_dot(delta_here_, last_minted_));
+    delta_store.visit(minted);
+    if (last_minted_ != 0 && !minted.is_found) {
+        delta_context_.remove_max(minted.sought);
+    }
+    tell_removed(mine.removed);
+    mine.copy_detached(delta_context_, context_);
+}
+
+} // namespace phoenix::crdt::detail
