@@ -24,6 +24,7 @@
 #include <phoenix/replication/node_thread.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
+#include "article.hpp"
 #include "summaries.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -312,15 +313,6 @@ struct account {
     std::string display_name;
 
     static constexpr auto renamed() { return std::tuple(crdt::field("name", &account::display_name)); }
-};
-
-struct article {
-    crdt::pn_counter likes;
-    crdt::or_set<std::string> tags;
-
-    static constexpr auto fields() {
-        return std::tuple(crdt::field("likes", &article::likes), crdt::field("tags", &article::tags));
-    }
 };
 
 net::task<> use_own_types(node& node) {

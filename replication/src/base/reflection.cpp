@@ -65,6 +65,10 @@ std::string last_identifier(std::string_view signature) {
     return last;
 }
 
+std::string number_type_name(const char* kind, std::size_t bits) {
+    return kind + std::to_string(bits);
+}
+
 std::string shortened_name(const std::string& name) {
     constexpr std::size_t shown_max = 160;
     return name.size() <= shown_max ? name

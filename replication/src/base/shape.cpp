@@ -199,6 +199,16 @@ shape_comparison compare_shapes(std::string_view expected, std::string_view foun
                               : result.difference};
 }
 
+std::string back_reference(const enclosing_struct& inner) {
+    int distance = 1;
+    for (const enclosing_struct* each = inner.outer; each != nullptr; each = each->outer, ++distance) {
+        if (each->identity == inner.identity) {
+            return '^' + std::to_string(distance);
+        }
+    }
+    return {};
+}
+
 std::string with_members(std::string name, std::string_view brackets,
                          std::initializer_list<std::pair<std::string, std::string>> members) {
     const char* separator = "";

@@ -24,7 +24,8 @@ constexpr std::size_t sweep_size = 500;
     return deadline > none / 1000 ? none : deadline * 1000;
 }
 
-void write_deadline_us(replication::object_store& objects, std::string_view key, std::uint64_t deadline) {
+void write_deadline_us(replication::object_store& objects, const replication::object_type& /*type*/,
+                       std::string_view key, std::uint64_t deadline) {
     objects.edit<redis_value>(key, [deadline](redis_value::editor& value) {
         value.set_deadline(std::max<unix_milliseconds>(deadline / 1000, 1));
     });

@@ -208,8 +208,7 @@ public:
             if (!state().exists(store_->wall_time())) {
                 return false;
             }
-            store().template change<T>(
-                key_, [&](T& all, const auto& here) { return all.expire_at(here, cluster_time); });
+            store().expire_at(*type_, key_, cluster_time);
         }
         return true;
     }
@@ -301,11 +300,19 @@ private:
     template <class Update>
     void update_expiring(Update&& update) {
         check_time();
-        store_->template change_object<T>(*type_, key_, &index_, [&](T& all, T& pending) {
-            // Without a deadline, the time does not matter.
-            const std::uint64_t now = all.deadline() != UINT64_MAX ? store_->wall_time() : 0;
-            all.update(store_->self(), now, pending, std::forward<Update>(update));
-        });
+        store_->template change_object<T>(
+            *type_, key_, &index_, [&]([[maybe_unused]] unpacked_object& stored, T& all, T& pending) {
+                // Without a deadline, the time does not matter.
+                const std::uint64_t now = all.deadline() != UINT64_MAX ? store_->wall_time() : 0;
+                if constexpr (requires { all.start_anew(store_->self(), pending); }) {
+                    if (!all.exists(now)) {
+                        stored.start_anew(store_->self());
+                    }
+                    all.update_existing(pending, std::forward<Update>(update));
+                } else {
+                    all.update(store_->self(), now, pending, std::forward<Update>(update));
+                }
+            });
     }
 
     object_store* store_;

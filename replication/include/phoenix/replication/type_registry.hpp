@@ -79,14 +79,17 @@ public:
         bool keeps_rights;
         bool is_expirable;
         bool keeps_tombstones;
+        std::string (*shape)();
+        unpacked_object* (*create)(const object_type& type, std::string_view key);
+        object_delta* (*create_delta)();
     };
 
-    object_type(std::string name, std::uint32_t version, durability kept, const traits& of, std::string shape,
+    object_type(std::string name, std::uint32_t version, durability kept, const traits& of,
                 std::unique_ptr<const type_conversion> conversion);
 
     object_type(const object_type&) = delete;
     object_type& operator=(const object_type&) = delete;
-    virtual ~object_type() = default;
+    ~object_type();
 
     /// True if the objects have the stored_type T.
     template <class T>
@@ -132,18 +135,29 @@ public:
     /// Null if previous_id() is 0.
     [[nodiscard]] const type_conversion* conversion() const noexcept { return conversion_.get(); }
 
-    [[nodiscard]] virtual std::unique_ptr<unpacked_object> create(std::string_view key) const = 0;
+    [[nodiscard]] std::unique_ptr<unpacked_object> create(std::string_view key) const {
+        return std::unique_ptr<unpacked_object>(traits_.create(*this, key));
+    }
 
     /// Returns an empty `typed_delta`, in which the changes to an object of this type can be collected.
-    [[nodiscard]] virtual std::unique_ptr<object_delta> create_delta() const = 0;
+    [[nodiscard]] std::unique_ptr<object_delta> create_delta() const {
+        return std::unique_ptr<object_delta>(traits_.create_delta());
+    }
 
 private:
     friend class type_registry;
+    template <class T>
+    friend class compiled_type;
 
     template <class T>
     [[nodiscard]] static detail::cpp_type tag_of() {
-        static const detail::cpp_type tag = detail::identify(typeid(T), sizeof(T), detail::shape_of<T>());
+        static const detail::cpp_type tag = identify<T>();
         return tag;
+    }
+
+    template <class T>
+    [[nodiscard, gnu::cold, gnu::noinline]] static detail::cpp_type identify() {
+        return detail::identify(typeid(T), sizeof(T), detail::shape_of<T>());
     }
 
     std::string name_;
@@ -161,7 +175,7 @@ private:
 /// compilers and processors. A class appears with its unqualified name, or its `static constexpr std::string_view
 /// type_name` if it has one.
 template <class T>
-[[nodiscard]] std::string default_name() {
+[[nodiscard, gnu::cold]] std::string default_name() {
     return detail::shortened_name(detail::type_name<T>());
 }
 
@@ -172,6 +186,51 @@ template <class T>
         return T::type_version;
     }
     return 1;
+}
+
+namespace detail {
+
+/// The type whose shape stands for that of T. A wrapper with a fixed encoding can name its `wrapped_type`.
+template <class T>
+struct described : std::type_identity<T> {};
+
+template <class T>
+    requires requires { typename T::wrapped_type; }
+struct described<T> : std::type_identity<typename T::wrapped_type> {};
+
+} // namespace detail
+
+/// All code of a type that a node calls: joins, encoding, repair and garbage collection. Each file that opens or
+/// registers a T compiles it, unless these lines choose one file for that (docs/guides/own-types.md):
+///
+///   extern template class phoenix::replication::compiled_type<cart>;   // in the header of `cart`
+///   template class phoenix::replication::compiled_type<cart>;          // in one source file
+template <class T>
+class compiled_type {
+    friend class type_registry;
+
+    /// Must not be inline, since compilers instantiate inline functions in spite of `extern template`.
+    [[nodiscard, gnu::cold]] static object_type::traits traits();
+};
+
+template <class T>
+object_type::traits compiled_type<T>::traits() {
+    crdt::require_delta_crdt<T>();
+    using state = stored_type<T>;
+    using content = typename detail::described<T>::type;
+    return {.tag = object_type::tag_of<state>(),
+            .object_bytes = sizeof(typed_object<state>),
+            .plain = plain_codec_of<state>(),
+            .has_fields = crdt::has_extensible_fields<content>,
+            .is_foldable = crdt::foldable<state>,
+            .keeps_rights = crdt::keeps_rights<state>,
+            .is_expirable = expirable<state>,
+            .keeps_tombstones = crdt::keeps_tombstones<state>,
+            .shape = [] { return detail::shape_of<content>(); },
+            .create = typed_object<state>::create,
+            .create_delta = []() -> object_delta* {
+                return new typed_delta<state>();
+            }};
 }
 
 class type_registry {
@@ -190,7 +249,7 @@ public:
             static_cast<void>(detail::check_crdt<T>());
         }
         if constexpr (crdt::delta_crdt<T> && std::is_void_v<Previous>) {
-            insert<T>(std::move(name), version, kept, nullptr);
+            insert(std::move(name), version, kept, compiled_type<T>::traits());
         } else if constexpr (crdt::delta_crdt<T>) {
             const auto up = [](const stored_type<Previous>& state) {
                 return static_cast<stored_type<T>>(state);
@@ -198,7 +257,8 @@ public:
             const auto down = [](const stored_type<T>& state) {
                 return static_cast<stored_type<Previous>>(state);
             };
-            insert<T>(std::move(name), version, kept, conversion_of<T, Previous>(up, down));
+            insert(std::move(name), version, kept, compiled_type<T>::traits(),
+                   conversion_of<T, Previous>(up, down));
         }
     }
 
@@ -214,12 +274,15 @@ public:
         const auto state_down = [down](const stored_type<T>& state) {
             return crdt::convert<stored_type<Previous>>(state, down);
         };
-        insert<T>(std::move(name), version, kept, conversion_of<T, Previous>(state_up, state_down));
+        insert(std::move(name), version, kept, compiled_type<T>::traits(),
+               conversion_of<T, Previous>(state_up, state_down));
     }
 
     /// Registers T with its default_name() and default_version().
     template <class T>
-    void add(durability kept = durability::interval);
+    [[gnu::cold]] void add(durability kept = durability::interval) {
+        add<T>(default_name<T>(), default_version<T>(), kept);
+    }
 
     /// Returns a copy that also has each type for which the program contains a call of node::open() or client::open(),
     /// whether that call has run or not. Leaves out types that are registered already, and types whose default name is
@@ -280,53 +343,16 @@ private:
     static inline const opened_type opened{object_type::tag_of<stored_type<T>>(), default_name<T>(),
                                            &type_registry::add<T>};
 
-    template <class T>
-    class type_of final : public object_type {
-    public:
-        using object_type::object_type;
-
-        [[nodiscard]] std::unique_ptr<unpacked_object> create(std::string_view key) const override {
-            return std::unique_ptr<unpacked_object>(new typed_object<T>(*this, key));
-        }
-
-        [[nodiscard]] std::unique_ptr<object_delta> create_delta() const override {
-            return std::unique_ptr<object_delta>(new typed_delta<T>());
-        }
-    };
-
-    /// The type whose shape stands for that of T. A wrapper with a fixed encoding can name its `wrapped_type`.
-    template <class T>
-    struct described : std::type_identity<T> {};
-
-    template <class T>
-        requires requires { typename T::wrapped_type; }
-    struct described<T> : std::type_identity<typename T::wrapped_type> {};
-
     template <class T, class Previous, class Up, class Down>
     [[nodiscard]] static std::unique_ptr<const type_conversion> conversion_of(Up up, Down down) {
         using conversion = typed_conversion<stored_type<T>, stored_type<Previous>, Up, Down>;
         return std::unique_ptr<const type_conversion>(
-            new conversion(detail::shape_of<typename described<Previous>::type>(), up, down));
+            new conversion(detail::shape_of<typename detail::described<Previous>::type>(), up, down));
     }
 
-    template <class T>
-    void insert(std::string name, std::uint32_t version, durability kept,
-                std::unique_ptr<const type_conversion> conversion) {
-        using state = stored_type<T>;
-        using content = typename described<T>::type;
-        const object_type::traits traits{object_type::tag_of<state>(),
-                                         sizeof(typed_object<state>),
-                                         plain_codec_of<state>(),
-                                         crdt::has_extensible_fields<content>,
-                                         crdt::foldable<state>,
-                                         crdt::keeps_rights<state>,
-                                         expirable<state>,
-                                         crdt::keeps_tombstones<state>};
-        insert(std::unique_ptr<const object_type>(new type_of<state>(
-            std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
-    }
-
-    void insert(std::unique_ptr<const object_type> added);
+    void insert(std::string&& name, std::uint32_t version, durability kept, const object_type::traits& of);
+    void insert(std::string&& name, std::uint32_t version, durability kept, const object_type::traits& of,
+                std::unique_ptr<const type_conversion> conversion);
     [[noreturn]] static void throw_unregistered();
 
     [[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
@@ -340,11 +366,6 @@ private:
 
     std::vector<std::shared_ptr<const object_type>> types_;
 };
-
-template <class T>
-void type_registry::add(durability kept) {
-    add<T>(default_name<T>(), default_version<T>(), kept);
-}
 
 /// Returns a text that names the type and the key of an entry, followed by the reason why it is invalid.
 [[nodiscard]] std::string describe_invalid(const type_registry& types, std::uint64_t type,

@@ -323,38 +323,10 @@ public:
     }
 };
 
-// Registering a type instantiates most of its code. For the common types, types.cpp does this once.
-extern template void type_registry::add<counter>(durability);
-extern template void type_registry::add<set<std::string>>(durability);
-extern template void type_registry::add<value<std::string>>(durability);
-extern template void type_registry::add<map<std::string, std::string>>(durability);
-extern template void typed_object<crdt::expiring<counter>>::add_effect(std::unique_ptr<pending_state>,
-                                                                       object_delta&);
-extern template void
-typed_object<crdt::expiring<set<std::string>>>::add_effect(std::unique_ptr<pending_state>, object_delta&);
-extern template void object_store::replace_deadline<crdt::expiring<counter>>(object_store&, std::string_view,
-                                                                             std::uint64_t);
-extern template void object_store::replace_deadline<crdt::expiring<set<std::string>>>(object_store&,
-                                                                                      std::string_view,
-                                                                                      std::uint64_t);
+// The library compiles these types, in types.cpp.
+extern template class compiled_type<counter>;
+extern template class compiled_type<set<std::string>>;
+extern template class compiled_type<value<std::string>>;
+extern template class compiled_type<map<std::string, std::string>>;
 
 } // namespace phoenix::replication
-
-namespace phoenix::crdt {
-
-extern template void expiring<replication::counter>::join(const expiring&);
-extern template void expiring<replication::counter>::start_anew(const replica_id&, expiring&);
-extern template expiring<replication::counter> expiring<replication::counter>::expire_at(const replica_id&,
-                                                                                         std::uint64_t);
-extern template void expiring<replication::set<std::string>>::join(const expiring&);
-extern template void expiring<replication::set<std::string>>::start_anew(const replica_id&, expiring&);
-extern template expiring<replication::set<std::string>>
-expiring<replication::set<std::string>>::expire_at(const replica_id&, std::uint64_t);
-extern template void
-causal<replication::set<std::string>, or_set_store<std::string>>::add_detached(const detail::dot_changes&,
-                                                                               causal_context&) const;
-extern template struct reclaimer::deleter<detail::entry_table<std::string, detail::dot_set>::tables>;
-extern template struct reclaimer::deleter<detail::dot_index>;
-extern template void detail::causal_edit::finish_broken(const or_set_store<std::string>&);
-
-} // namespace phoenix::crdt

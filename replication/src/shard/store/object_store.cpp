@@ -111,6 +111,35 @@ unpacked_object& object_store::begin_change(const object_type& type, std::string
     return object;
 }
 
+void object_store::expire_at(const object_type& type, std::string_view key, std::uint64_t time) {
+    std::unique_ptr<tentative_change> trial;
+    if (is_restricted_ || key.size() > options_.key_bytes_max) [[unlikely]] {
+        trial = begin_restricted_change(type, key);
+    }
+    unpacked_object& object = begin_change(type, key, nullptr);
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    const notification<unpacked_object> at_end{*this, object};
+    const bool is_recording = deadlines_.is_recording();
+    const std::uint64_t before = is_recording ? object.deadline() : 0;
+    object.expire_at(self_, time, delta_of(object));
+    if (is_recording) {
+        record_deadline(object, before);
+    }
+    if (trial != nullptr) {
+        trial->commit();
+    }
+}
+
+void object_store::record_deadline(const stored_object& object, std::uint64_t before) {
+    if (const std::uint64_t deadline = object.deadline(); deadline != before) {
+        const auto write = [](object_store& objects, const object_type& type, std::string_view key,
+                              std::uint64_t time) {
+            objects.expire_at(type, key, time);
+        };
+        deadlines_.record(object, deadline, {deadline_of, write});
+    }
+}
+
 crdt::used_numbers object_store::start_of_packed(const stored_object& object) {
     crdt::byte_reader in(packed_object::from(object).encoded_start());
     return in.remaining() > 0 ? crdt::read_used_numbers(in) : crdt::used_numbers();

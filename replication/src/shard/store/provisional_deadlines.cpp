@@ -109,7 +109,7 @@ bool provisional_deadlines::try_correct(name_view name, entry& recorded) {
             return false;
         }
         const bool is_contested = recorded.is_contested;
-        recorded.access.write(objects_, name.second, corrected);
+        recorded.access.write(objects_, type, name.second, corrected);
         recorded.is_contested = is_contested;
         // The type may have rounded the deadline.
         corrected = recorded.access.read(objects_.at(object->index()));

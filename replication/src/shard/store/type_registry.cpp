@@ -17,10 +17,10 @@ constexpr std::size_t name_bytes_max = 200;
 } // namespace
 
 object_type::object_type(std::string name, std::uint32_t version, durability kept, const traits& of,
-                         std::string shape, std::unique_ptr<const type_conversion> conversion)
+                         std::unique_ptr<const type_conversion> conversion)
     : name_(std::move(name)), version_(version), id_(type_id(name_, version_)),
       previous_id_(conversion != nullptr ? type_id(name_, version_ - 1) : 0),
-      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept), shape_(std::move(shape)),
+      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept), shape_(of.shape()),
       conversion_(std::move(conversion)) {
     if (version_ == 0 || (conversion_ != nullptr && version_ == 1)) {
         throw_error(errc::invalid_options, fmt::format("registering type {}: expected a version of at least "
@@ -33,6 +33,8 @@ object_type::object_type(std::string name, std::uint32_t version, durability kep
                                 name_bytes_max, name_.size()));
     }
 }
+
+object_type::~object_type() = default;
 
 type_registry::opened_type::opened_type(detail::cpp_type type_tag, std::string type_name,
                                         void (type_registry::*add_type)(durability))
@@ -67,7 +69,15 @@ type_registry type_registry::with_opened_types() const {
     return result;
 }
 
-void type_registry::insert(std::unique_ptr<const object_type> added) {
+void type_registry::insert(std::string&& name, std::uint32_t version, durability kept,
+                           const object_type::traits& of) {
+    insert(std::move(name), version, kept, of, nullptr);
+}
+
+void type_registry::insert(std::string&& name, std::uint32_t version, durability kept,
+                           const object_type::traits& of, std::unique_ptr<const type_conversion> conversion) {
+    auto added =
+        std::make_shared<const object_type>(std::move(name), version, kept, of, std::move(conversion));
     for (const auto& each : types_) {
         if (each->name_ == added->name_ || each->traits_.tag == added->traits_.tag) {
             throw_error(errc::invalid_options,
@@ -121,6 +131,8 @@ std::string describe_invalid(const type_registry& types, std::uint64_t type, std
                        known != nullptr ? quote_key(known->name()) : type_to_string(type), why.what());
 }
 
+unpacked_object::unpacked_object(const object_type& type, std::string_view key) : type_(type), key_(key) {}
+
 std::unique_ptr<unpacked_object> unpacked_object::slice(crdt::slice_cursor& cursor) const {
     crdt::byte_writer state;
     write_state(state);
@@ -128,6 +140,16 @@ std::unique_ptr<unpacked_object> unpacked_object::slice(crdt::slice_cursor& curs
     whole->join(state.bytes(), nullptr);
     cursor.is_done = true;
     return whole;
+}
+
+std::unique_ptr<unpacked_object> unpacked_object::create_empty() const {
+    return type().create(key());
+}
+
+std::vector<std::byte> unpacked_object::bytes_of(void (*write)(crdt::byte_writer& out)) {
+    crdt::byte_writer out;
+    write(out);
+    return out.take();
 }
 
 } // namespace phoenix::replication

@@ -44,6 +44,9 @@ template <class T>
 /// Returns "name<one,other>". Leaves out allocators and comparisons, which do not affect a container's encoding.
 [[nodiscard]] std::string with_arguments(std::string name, std::initializer_list<std::string> arguments);
 
+/// Returns "int32" for "int" and 32.
+[[nodiscard]] std::string number_type_name(const char* kind, std::size_t bits);
+
 /// Returns `name`, with a hash in place of everything after the first 160 bytes.
 [[nodiscard]] std::string shortened_name(const std::string& name);
 
@@ -109,17 +112,17 @@ template <class State, std::size_t Index>
 
 /// A class can choose its name with `static constexpr std::string_view type_name`.
 template <class T>
-[[nodiscard]] std::string type_name();
+[[nodiscard, gnu::cold]] std::string type_name();
 
 /// Spells a class with its template arguments. `names.get<Argument>(index, count)` spells those that are types.
 template <class T>
 struct class_name {
-    [[nodiscard]] static std::string get(const auto& /*names*/) { return name_of<T>(); }
+    [[nodiscard, gnu::cold]] static std::string get(const auto& /*names*/) { return name_of<T>(); }
 };
 
 template <template <class...> class Template, class... Arguments>
 struct class_name<Template<Arguments...>> {
-    [[nodiscard]] static std::string get(const auto& names) {
+    [[nodiscard, gnu::cold]] static std::string get(const auto& names) {
         [[maybe_unused]] std::size_t index = 0;
         return with_arguments(name_of<Template<Arguments...>>(),
                               {names.template get<Arguments>(index++, sizeof...(Arguments))...});
@@ -129,7 +132,7 @@ struct class_name<Template<Arguments...>> {
 /// The form of crdt::bounded_counter.
 template <template <auto, auto> class Template, auto First, auto Second>
 struct class_name<Template<First, Second>> {
-    [[nodiscard]] static std::string get(const auto& /*names*/) {
+    [[nodiscard, gnu::cold]] static std::string get(const auto& /*names*/) {
         return with_arguments(name_of<Template<First, Second>>(), {number_name(First), number_name(Second)});
     }
 };
@@ -137,7 +140,7 @@ struct class_name<Template<First, Second>> {
 /// The form of std::array.
 template <template <class, auto> class Template, class Element, auto Number>
 struct class_name<Template<Element, Number>> {
-    [[nodiscard]] static std::string get(const auto& names) {
+    [[nodiscard, gnu::cold]] static std::string get(const auto& names) {
         return with_arguments(name_of<Template<Element, Number>>(),
                               {names.template get<Element>(0, 1), number_name(Number)});
     }
@@ -146,7 +149,7 @@ struct class_name<Template<Element, Number>> {
 /// The form of crdt::lww_map.
 template <template <class, class, auto> class Template, class Key, class Value, auto Number>
 struct class_name<Template<Key, Value, Number>> {
-    [[nodiscard]] static std::string get(const auto& names) {
+    [[nodiscard, gnu::cold]] static std::string get(const auto& names) {
         return with_arguments(
             name_of<Template<Key, Value, Number>>(),
             {names.template get<Key>(0, 2), names.template get<Value>(1, 2), number_name(Number)});
@@ -170,7 +173,7 @@ std::string type_name() {
         return name_of<T>();
     } else if constexpr (std::is_arithmetic_v<T>) {
         const char* const kind = std::floating_point<T> ? "float" : std::is_signed_v<T> ? "int" : "uint";
-        return kind + std::to_string(sizeof(T) * 8);
+        return number_type_name(kind, sizeof(T) * 8);
     } else if constexpr (requires { typename T::kept_type; }) {
         return type_name<typename T::kept_type>();
     } else if constexpr (crdt::detail::unordered_container<T>) {

@@ -76,9 +76,13 @@ struct enclosing_struct {
     const enclosing_struct* outer;
 };
 
+/// Returns "^1" or the like if a struct lies within itself, and otherwise an empty string.
+[[nodiscard]] std::string back_reference(const enclosing_struct& inner);
+
 /// `is_kept` is true within a kept value.
 template <class T>
-[[nodiscard]] std::string shape_of(bool is_kept = false, const enclosing_struct* enclosing = nullptr);
+[[nodiscard, gnu::cold]] std::string shape_of(bool is_kept = false,
+                                              const enclosing_struct* enclosing = nullptr);
 
 /// Returns the name that T::renamed() declares for a member, or else its present name.
 template <class T, std::size_t Index>
@@ -94,13 +98,11 @@ template <class T, std::size_t Index>
 }
 
 template <class T, std::size_t... Index>
-[[nodiscard]] std::string struct_shape(bool is_kept, const enclosing_struct* enclosing,
-                                       std::index_sequence<Index...> /*members*/) {
+[[nodiscard, gnu::cold]] std::string struct_shape(bool is_kept, const enclosing_struct* enclosing,
+                                                  std::index_sequence<Index...> /*members*/) {
     const enclosing_struct inner{signature<T>(), enclosing};
-    for (int distance = 1; enclosing != nullptr; enclosing = enclosing->outer, ++distance) {
-        if (enclosing->identity == inner.identity) {
-            return '^' + std::to_string(distance);
-        }
+    if (std::string reference = back_reference(inner); !reference.empty()) {
+        return reference;
     }
     return with_members(
         name_of<T>(), is_kept ? "{}" : "()",

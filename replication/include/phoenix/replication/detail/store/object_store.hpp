@@ -79,9 +79,10 @@ public:
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
-        change_object<T>(types_.at<T>(), key, nullptr, [&](T& state, T& pending) {
-            crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
-        });
+        change_object<T>(types_.at<T>(), key, nullptr,
+                         [&](unpacked_object& /*object*/, T& state, T& pending) {
+                             crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
+                         });
     }
 
     /// Calls change(state, self), which changes the state and returns its delta:
@@ -95,11 +96,15 @@ public:
                           "change() expects a function that returns the delta of its change, as in "
                           "`return counter.increment(self);`: add `return`, or use edit()");
         } else {
-            change_object<T>(types_.at<T>(), key, nullptr, [&](T& state, T& pending) {
-                pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
-            });
+            change_object<T>(types_.at<T>(), key, nullptr,
+                             [&](unpacked_object& /*object*/, T& state, T& pending) {
+                                 pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
+                             });
         }
     }
+
+    /// Sets the deadline of an object whose type is `expirable`. Throws like edit().
+    void expire_at(const object_type& type, std::string_view key, std::uint64_t time);
 
     /// Makes a local change to a packed object without unpacking it. Calls change(form, start) with the plain form of
     /// its state (crdt/detail/plain_form.hpp) and the bounds of its start(). The form must stay plain, and its
@@ -441,7 +446,7 @@ private:
         Object& object;
     };
 
-    /// `hint` is null, or the argument for object_table::find().
+    /// Calls change(object, state, pending). `hint` is null, or the argument for object_table::find().
     template <class T, class Change>
     void change_object(const object_type& type, std::string_view key, std::size_t* hint, Change&& change) {
         std::unique_ptr<tentative_change> trial;
@@ -452,15 +457,18 @@ private:
         const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
         const crdt::detail::value_limit::scope limited(value_limit_);
+        const auto apply = [&](T& state, T& pending) {
+            std::forward<Change>(change)(object, state, pending);
+        };
         if constexpr (expirable<T>) {
             const bool is_recording = deadlines_.is_recording();
             const std::uint64_t before = is_recording ? deadline_of(object) : 0;
-            object.change(std::forward<Change>(change), delta_of(object));
-            if (is_recording && deadline_of(object) != before) [[unlikely]] {
-                deadlines_.record(object, deadline_of(object), {deadline_of, replace_deadline<T>});
+            object.change(apply, delta_of(object));
+            if (is_recording) [[unlikely]] {
+                record_deadline(object, before);
             }
         } else {
-            object.change(std::forward<Change>(change), delta_of(object));
+            object.change(apply, delta_of(object));
         }
         if (trial != nullptr) [[unlikely]] {
             trial->commit();
@@ -485,8 +493,8 @@ private:
 
     [[nodiscard]] static std::uint64_t deadline_of(const stored_object& object) { return object.deadline(); }
 
-    template <class T>
-    static void replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline);
+    /// Tells `deadlines_` if the object's deadline differs from `before`.
+    void record_deadline(const stored_object& object, std::uint64_t before);
 
     using writer = void (stored_object::*)(crdt::byte_writer& out) const;
 
@@ -621,11 +629,5 @@ private:
     delta_observer* delta_observer_ = nullptr;
     store_watcher* watcher_ = nullptr;
 };
-
-template <class T>
-void object_store::replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline) {
-    objects.change<T>(
-        key, [deadline](T& state, const crdt::replica_id& here) { return state.expire_at(here, deadline); });
-}
 
 } // namespace phoenix::replication

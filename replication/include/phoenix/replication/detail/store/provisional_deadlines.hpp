@@ -27,7 +27,8 @@ class object_store;
 /// The functions that read and replace the deadline of an object of one type.
 struct deadline_access {
     std::uint64_t (*read)(const stored_object& object);
-    void (*write)(object_store& objects, std::string_view key, std::uint64_t deadline);
+    void (*write)(object_store& objects, const object_type& type, std::string_view key,
+                  std::uint64_t deadline);
 };
 
 class provisional_deadlines {

@@ -12,6 +12,7 @@
 #include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/strings.hpp>
+#include <phoenix/net/detail/frame_pool.hpp>
 
 #include <array>
 #include <cstddef>
@@ -34,6 +35,10 @@ public:
     object_delta& operator=(const object_delta&) = delete;
     virtual ~object_delta() = default;
 };
+
+/// The local changes to an object that are not in a batch yet: one delta, in a class of typed_object. Pooled, since an
+/// object frees it with each batch, and allocates a new one on the next write.
+struct pending_delta : net::detail::pooled {};
 
 /// The two writes of a fold (crdt::foldable).
 enum class fold_step : std::uint8_t { prepare, complete };
@@ -191,7 +196,7 @@ private:
 /// The part of typed_object that does not depend on the type.
 class unpacked_object : public stored_object {
 public:
-    unpacked_object(const object_type& type, std::string_view key) : type_(type), key_(key) {}
+    unpacked_object(const object_type& type, std::string_view key);
 
     virtual ~unpacked_object() = default;
 
@@ -251,6 +256,17 @@ public:
     /// Adds the state of `part` to the pending changes. `part` is this object, or a result of part_of().
     virtual void publish(const stored_object& part) = 0;
 
+    // --- The rarer steps of a local write. They are virtual, so that only the file that registers a type compiles them.
+
+    /// Joins the pending delta into `effect`, and into `earlier`, which becomes the pending delta. Owns `earlier`, which
+    /// may be null.
+    virtual void add_effect(pending_delta* earlier, object_delta& effect) = 0;
+
+    /// Calls these members of a crdt::expiring. They do nothing for other types. start_anew() is a step within
+    /// typed_object::change().
+    virtual void start_anew(const crdt::replica_id& here) = 0;
+    virtual void expire_at(const crdt::replica_id& here, std::uint64_t time, object_delta* effect) = 0;
+
     // --- Garbage collection (crdt/gc.hpp). Each function does nothing if the type lacks support.
     // `stable` is an encoded state; empty means the current state.
 
@@ -288,6 +304,13 @@ public:
 
     /// Fills a new object with the output of write_state() and write_start(). `start` may be empty.
     virtual void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) = 0;
+
+protected:
+    /// Returns a new object with the same type and key.
+    [[nodiscard]] std::unique_ptr<unpacked_object> create_empty() const;
+
+    /// Returns the bytes that `write` produces.
+    [[nodiscard]] static std::vector<std::byte> bytes_of(void (*write)(crdt::byte_writer& out));
 
 private:
     friend class object_store;

@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/crdt/detail/owner.hpp>
 #include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -93,6 +94,12 @@ class typed_object final : public unpacked_object, public net::detail::pooled {
 public:
     using unpacked_object::unpacked_object;
 
+    ~typed_object() override { clear_pending(); }
+
+    [[nodiscard]] static unpacked_object* create(const object_type& type, std::string_view key) {
+        return new typed_object(type, key);
+    }
+
     /// Precondition: the object's state is a T.
     [[nodiscard]] static const typed_object& from(const stored_object& object) noexcept {
         PHOENIX_ASSERT(!object.is_packed(), "an object is unpacked before its state is read");
@@ -133,18 +140,18 @@ public:
         pending_state* earlier = nullptr;
         if (effect != nullptr) [[unlikely]] {
             // Starts with an empty pending delta, to collect the effect of this change alone.
-            earlier = pending_.release();
+            earlier = std::exchange(pending_, nullptr);
         }
         try {
             std::forward<Change>(change)(state_, pending());
         } catch (...) {
             if (effect != nullptr) {
-                add_effect(std::unique_ptr<pending_state>(earlier), *effect);
+                erased().add_effect(earlier, *effect);
             }
             throw;
         }
         if (effect != nullptr) [[unlikely]] {
-            add_effect(std::unique_ptr<pending_state>(earlier), *effect);
+            erased().add_effect(earlier, *effect);
         }
     }
 
@@ -225,7 +232,7 @@ public:
         state_ = std::move(restored);
     }
 
-    void compact(std::span<const std::byte> stable) override {
+    [[gnu::cold]] void compact(std::span<const std::byte> stable) override {
         if constexpr (crdt::compactable<T>) {
             crdt::compact(state_, crdt::decode<T>(stable));
         }
@@ -234,13 +241,10 @@ public:
     void compact() override { crdt::compact(state_, state_); }
 
     bool write_content(crdt::byte_writer& out) const override {
-        static const std::vector<std::byte> nothing = [] {
-            crdt::byte_writer bottom;
-            crdt::write_content(bottom, T());
-            return std::vector<std::byte>(bottom.bytes().begin(), bottom.bytes().end());
-        }();
+        static const std::vector<std::byte> nothing =
+            bytes_of([](crdt::byte_writer& bottom) { write_content_of(T(), bottom); });
         out.clear();
-        crdt::write_content(out, state_);
+        write_content_of(state_, out);
         const std::size_t size = nothing.size();
         return out.size() != size || (size > 0 && std::memcmp(out.bytes().data(), nothing.data(), size) != 0);
     }
@@ -257,21 +261,22 @@ public:
     [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>
     slice(crdt::slice_cursor& cursor) const override {
         if constexpr (crdt::sliceable<T>) {
-            std::unique_ptr<unpacked_object> made(new typed_object(type(), key()));
+            std::unique_ptr<unpacked_object> made = create_empty();
             static_cast<typed_object&>(*made).state_ = state_.slice(cursor);
             return made;
         }
         return unpacked_object::slice(cursor);
     }
 
-    bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
+    [[gnu::cold]] bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
         if constexpr (has_digests<T>) {
             crdt::encode_digest(out, state_, seed);
         }
         return has_digests<T>;
     }
 
-    bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const override {
+    [[gnu::cold]] bool write_delta_since(std::span<const std::byte> digest,
+                                         crdt::byte_writer& out) const override {
         if constexpr (has_digests<T>) {
             crdt::encode_delta_since(out, state_, digest);
         }
@@ -282,13 +287,35 @@ public:
         if (pending_ != nullptr) {
             crdt::encode(out, pending_->state);
         } else {
-            crdt::encode(out, T());
+            write_bottom(out);
         }
     }
 
-    void clear_pending() noexcept override { pending_.reset(); }
+    void clear_pending() noexcept override { delete std::exchange(pending_, nullptr); }
 
     [[gnu::cold]] void publish(const stored_object& part) override { pending().join(from(part).state_); }
+
+    [[gnu::cold]] void add_effect(pending_delta* earlier, object_delta& effect) override {
+        const crdt::detail::owner<pending_state> latest(
+            std::exchange(pending_, static_cast<pending_state*>(earlier)));
+        if (latest != nullptr) {
+            add_delta(latest->state, &effect);
+        }
+    }
+
+    void start_anew([[maybe_unused]] const crdt::replica_id& here) override {
+        if constexpr (requires { state_.start_anew(here, state_); }) {
+            state_.start_anew(here, pending_->state);
+        }
+    }
+
+    void expire_at([[maybe_unused]] const crdt::replica_id& here, [[maybe_unused]] std::uint64_t time,
+                   [[maybe_unused]] object_delta* effect) override {
+        if constexpr (expirable<T>) {
+            (void)pending(); // allocates before the state changes
+            add_delta(state_.expire_at(here, time), effect);
+        }
+    }
 
     [[nodiscard]] bool shows_nothing() const noexcept override {
         if constexpr (crdt::removable<T>) {
@@ -327,15 +354,15 @@ public:
         return true;
     }
 
-    bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {
+    [[gnu::cold]] bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {
         if constexpr (crdt::collectable<T>) {
             with_state(stable, [&](const T& earlier) { state_.collect(earlier, here); });
         }
         return crdt::is_bottom(state_);
     }
 
-    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
-                object_delta* effect) override {
+    [[gnu::cold]] bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
+                              object_delta* effect) override {
         if constexpr (crdt::retiring<T>) {
             return with_state(
                 stable, [&](const T& earlier) { return add_pending(state_.retire(here, earlier), effect); });
@@ -343,7 +370,7 @@ public:
         return false;
     }
 
-    bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) override {
+    [[gnu::cold]] bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) override {
         if constexpr (crdt::foldable<T>) {
             return add_pending(
                 step == fold_step::prepare ? state_.prepare_fold(here) : state_.complete_fold(here), effect);
@@ -357,16 +384,16 @@ public:
         }
     }
 
-    bool take_over(const crdt::replica_id& here, const crdt::replica_id& ended,
-                   object_delta* effect) override {
+    [[gnu::cold]] bool take_over(const crdt::replica_id& here, const crdt::replica_id& ended,
+                                 object_delta* effect) override {
         if constexpr (crdt::keeps_rights<T>) {
             return add_pending(state_.take_over(here, ended), effect);
         }
         return false;
     }
 
-    bool give_rights(const crdt::replica_id& here, const crdt::held_rights& gift,
-                     object_delta* effect) override {
+    [[gnu::cold]] bool give_rights(const crdt::replica_id& here, const crdt::held_rights& gift,
+                                   object_delta* effect) override {
         if constexpr (gives_rights<T>) {
             return add_pending(state_.transfer(here, gift.holder, static_cast<std::int64_t>(gift.amount)),
                                effect);
@@ -376,7 +403,8 @@ public:
 
     [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* effect) override {
         if constexpr (crdt::removable<T>) {
-            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, effect);
+            (void)pending(); // allocates before the state changes
+            add_delta(state_.remove_all(here), effect);
         }
     }
 
@@ -417,16 +445,25 @@ public:
 private:
     struct pending_state;
 
+    /// A call through the base class does not instantiate the function that overrides it.
+    [[nodiscard]] unpacked_object& erased() noexcept { return *this; }
+
+    [[gnu::noinline]] static void write_content_of(const T& state, crdt::byte_writer& out) {
+        crdt::write_content(out, state);
+    }
+
+    [[gnu::cold]] static void write_bottom(crdt::byte_writer& out) { crdt::encode(out, T()); }
+
     /// Returns a new object with the same state and without pending changes.
-    [[nodiscard]] std::unique_ptr<unpacked_object> copy() const {
-        std::unique_ptr<unpacked_object> made(new typed_object(type(), key()));
+    [[nodiscard, gnu::noinline]] std::unique_ptr<unpacked_object> copy() const {
+        std::unique_ptr<unpacked_object> made = create_empty();
         static_cast<typed_object&>(*made).state_.join(state_);
         made->start_above(start());
         return made;
     }
 
     /// Replaces the state, but keeps start(), the lower bound for new dots and counter totals.
-    void replace(T&& other) {
+    [[gnu::noinline]] void replace(T&& other) {
         const crdt::used_numbers used = start();
         state_ = std::move(other);
         start_above(used);
@@ -443,11 +480,16 @@ private:
         if (crdt::is_bottom(delta)) {
             return false;
         }
+        add_delta(delta, effect);
+        return true;
+    }
+
+    [[gnu::noinline]] void add_delta(const T& delta, object_delta* effect) {
+        // The pending delta comes first, so that other nodes get the change even if updating `effect` throws.
         pending().join(delta);
         if (effect != nullptr) {
             static_cast<typed_delta<T>*>(effect)->delta.join(delta);
         }
-        return true;
     }
 
     void join_state(T&& theirs, object_delta* effect) {
@@ -460,37 +502,23 @@ private:
         }
     }
 
-    [[gnu::cold, gnu::noinline]] void add_effect(std::unique_ptr<pending_state> earlier,
-                                                 object_delta& effect);
-
     [[nodiscard]] T& pending() {
         if (pending_ == nullptr) {
-            pending_ = std::make_unique<pending_state>();
+            pending_ = new pending_state();
         }
         return pending_->state;
     }
 
-    /// Pooled, since an object frees its pending state with each batch, and allocates a new one on the next write.
-    struct pending_state : net::detail::pooled {
+    struct pending_state : pending_delta {
         pending_state() : state() {}
 
         T state;
     };
 
-    /// Null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
-    std::unique_ptr<pending_state> pending_;
+    /// Owned; null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
+    pending_state* pending_ = nullptr;
     T state_;
 };
-
-template <crdt::delta_crdt T>
-void typed_object<T>::add_effect(std::unique_ptr<pending_state> earlier, object_delta& effect) {
-    const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
-    if (latest != nullptr) {
-        // Update the pending delta first, so that other nodes get the change even if updating `effect` throws.
-        pending().join(latest->state);
-        static_cast<typed_delta<T>&>(effect).delta.join(latest->state);
-    }
-}
 
 /// The state of an object in either form, for work that visits many objects and should leave them packed. Valid until
 /// the object changes or the turn of the loop ends.
