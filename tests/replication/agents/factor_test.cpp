@@ -5,6 +5,7 @@
 #include <phoenix/replication/testing.hpp>
 
 #include "../event_log.hpp"
+#include "../shared_types.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -5,6 +5,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 
+#include "../shared_types.hpp"
 #include "../telemetry/scrape.hpp"
 #include "agents/exchange/schema_exchange.hpp"
 #include "state_lab.hpp"

@@ -2,6 +2,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/result.hpp>
 
+#include "../shared_types.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

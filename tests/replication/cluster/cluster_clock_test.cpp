@@ -2,6 +2,7 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 
+#include "../shared_types.hpp"
 #include "cluster/clock_exchange.hpp"
 #include "shard/progress/shard_clock.hpp"
 

@@ -3,6 +3,7 @@
 
 #include "../../net/random_seed.hpp"
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "editing_trace.hpp"
 #include "event_history.hpp"
 #include "mirror.hpp"

@@ -3,6 +3,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "../telemetry/scrape.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
@@ -569,18 +570,18 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
 BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_shard_over) {
     placement_lab here(1, 1);
     here.at(1).options.admits_restrictive_nodes = true;
-    here.at(1).types.add<crdt::or_set<std::int64_t>>("numbers");
-    const auto add = here[1].space.define<crdt::or_set<std::int64_t>, std::int64_t>(
-        "add number", [](auto set, std::int64_t number) { set.add(number); });
+    here.at(1).types.add<crdt::or_set<std::uint64_t>>("numbers");
+    const auto add = here[1].space.define<crdt::or_set<std::uint64_t>, std::uint64_t>(
+        "add number", [](auto set, std::uint64_t number) { set.add(number); });
     here.settle_shards();
     const std::string key = here.key_held_by({2}, {1, 2});
     BOOST_TEST(
-        static_cast<bool>(here.await(1, here[1].space.update(add, key, 7, consistency_level::all, 1s))));
+        static_cast<bool>(here.await(1, here[1].space.update(add, key, 7U, consistency_level::all, 1s))));
     here.add_member();
     here.world.run_for(10s);
     BOOST_TEST(here.at(2).has_said("cannot hold the shard"));
     BOOST_TEST(here[1].space.status().leaving == 1U);
-    BOOST_TEST(here[1].space.find_here<crdt::or_set<std::int64_t>>(key) != nullptr);
+    BOOST_TEST(here[1].space.find_here<crdt::or_set<std::uint64_t>>(key) != nullptr);
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_shard_returns_to_a_node) {

@@ -4,6 +4,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "shard/shard.hpp"

@@ -2,6 +2,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

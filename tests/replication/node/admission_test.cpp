@@ -5,6 +5,7 @@
 
 #include "../../support/test_cluster.hpp"
 #include "../shard/store/tally.hpp"
+#include "../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

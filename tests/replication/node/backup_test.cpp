@@ -10,6 +10,7 @@
 #include "../from_environment.hpp"
 #include "../shard/persistence/cancellation.hpp"
 #include "../shard/persistence/whole_files.hpp"
+#include "../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -86,7 +87,7 @@ void declare_lab_types(agents::schema& kinds) {
     types.add<value<std::string>>();
     types.add<page_map>();
     types.add<vote_map>();
-    types.add<crdt::rw_set<int>>("tables");
+    types.add<crdt::rw_set<std::string>>("tables");
     types.add<stock_left>("stock");
     kinds = agents::schema(types);
     kinds.add<Kind>("courier");
@@ -157,7 +158,7 @@ public:
     void fill() {
         at(2)->open<counter>("hits").update([](auto hits) { hits.decrement(5); });
         at(2)->open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
-        at(2)->open<crdt::rw_set<int>>("tables").update([](auto tables) { tables.add(7); });
+        at(2)->open<crdt::rw_set<std::string>>("tables").update([](auto tables) { tables.add("7"); });
         at(2)->open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
         for (int number = 0; number < cart_count; ++number) {
             await(1, add_to_cart(1, number)).throw_if_failed();
@@ -170,7 +171,7 @@ public:
         BOOST_TEST_INFO_SCOPE("node " << id);
         BOOST_TEST(at(id)->open<counter>("hits")->value() == -5);
         BOOST_TEST(at(id)->open<name_set>("guests")->contains("ann"));
-        BOOST_TEST(at(id)->open<crdt::rw_set<int>>("tables")->contains(7));
+        BOOST_TEST(at(id)->open<crdt::rw_set<std::string>>("tables")->contains("7"));
         BOOST_TEST(at(id)->open<value<std::string>>("motto")->get_or("") == "tea first");
         BOOST_TEST(total_in_carts(id) == cart_count);
         BOOST_TEST(setting("serial", id) == "39");

@@ -14,6 +14,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "base/number_max.hpp"
 
 #include <boost/test/unit_test.hpp>

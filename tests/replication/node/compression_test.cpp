@@ -8,6 +8,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

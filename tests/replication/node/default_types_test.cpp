@@ -6,6 +6,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../shared_types.hpp"
 #include "typed_pair.hpp"
 
 #include <boost/test/unit_test.hpp>

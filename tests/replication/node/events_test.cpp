@@ -1,6 +1,7 @@
 // Events, expiry and listing on simulated nodes, and at their clients.
 #include "../../support/test_cluster.hpp"
 #include "../event_log.hpp"
+#include "../shared_types.hpp"
 #include "sim_client.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -4,6 +4,7 @@
 #include <phoenix/replication/testing.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

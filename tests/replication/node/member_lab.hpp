@@ -8,6 +8,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "base/part_options.hpp"
 
 #include <boost/test/unit_test.hpp>

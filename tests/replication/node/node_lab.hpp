@@ -13,6 +13,8 @@
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "../shared_types.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>

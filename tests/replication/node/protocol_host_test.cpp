@@ -3,6 +3,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "../transport/memory_transport.hpp"
 #include "transport/protocol_host.hpp"
 

@@ -2,6 +2,7 @@
 #include <phoenix/codec/detail/identity.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "base/part_options.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -3,6 +3,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shared_types.hpp"
 #include "set_options.hpp"
 
 #include <boost/test/unit_test.hpp>

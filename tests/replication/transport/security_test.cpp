@@ -12,6 +12,7 @@
 #include "../../net/test_authority.hpp"
 #include "../../support/test_cluster.hpp"
 #include "../node/sim_client.hpp"
+#include "../shared_types.hpp"
 #include "memory_transport.hpp"
 #include "simulated.hpp"
 #include "transport/authenticated_transport.hpp"

@@ -4,6 +4,7 @@
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "../../shared_types.hpp"
 #include "causal_lab.hpp"
 #include "services/causal/causal_log.hpp"
 

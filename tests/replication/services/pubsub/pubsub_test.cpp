@@ -3,6 +3,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../../support/test_cluster.hpp"
+#include "../../shared_types.hpp"
 #include "../../telemetry/scrape.hpp"
 #include "base/builtin_protocol.hpp"
 #include "cluster/member_source.hpp"

@@ -1,5 +1,7 @@
 #include "lab.hpp"
 
+#include "../../shared_types.hpp"
+
 #include <algorithm>
 
 namespace phoenix::replication::testing {

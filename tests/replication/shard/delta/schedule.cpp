@@ -4,6 +4,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 
+#include "../../shared_types.hpp"
 #include "shard/replicator/replicator.hpp"
 
 #include <algorithm>
@@ -20,7 +21,7 @@ namespace phoenix::replication::testing {
 namespace {
 
 using namespace std::chrono_literals;
-using small_set = crdt::or_set<std::uint16_t>;
+using small_set = crdt::or_set<std::uint64_t>;
 using large_set = crdt::or_set<std::string>;
 using last_write = crdt::causal_register<std::uint32_t>;
 

@@ -2,6 +2,7 @@
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 
+#include "../../shared_types.hpp"
 #include "../store/tally.hpp"
 #include "lab.hpp"
 

@@ -8,6 +8,7 @@
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "../../shared_types.hpp"
 #include "../../transport/memory_transport.hpp"
 #include "../repair/driven_repair.hpp"
 #include "lab.hpp"

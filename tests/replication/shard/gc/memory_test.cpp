@@ -9,6 +9,7 @@
 
 #include "../../../net/heap_in_use.hpp"
 #include "../../../support/test_cluster.hpp"
+#include "../../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -2,6 +2,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "../../../support/test_cluster.hpp"
+#include "../../shared_types.hpp"
 #include "base/batch_vector.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -9,6 +9,7 @@
 
 #include "../../agents/state_lab.hpp"
 #include "../../from_environment.hpp"
+#include "../../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -8,6 +8,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include "../../../net/temporary_folder.hpp"
+#include "../../shared_types.hpp"
 #include "raft/kv/kv_machine.hpp"
 #include "shard/persistence/snapshot.hpp"
 

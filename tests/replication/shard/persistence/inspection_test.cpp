@@ -13,6 +13,7 @@
 #include <phoenix/replication/state_compression.hpp>
 
 #include "../../../net/temporary_folder.hpp"
+#include "../../shared_types.hpp"
 #include "shard/persistence/snapshot.hpp"
 
 #include <boost/test/unit_test.hpp>

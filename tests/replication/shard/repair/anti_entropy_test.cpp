@@ -7,6 +7,7 @@
 
 #include "../../../support/test_cluster.hpp"
 #include "../../node/set_options.hpp"
+#include "../../shared_types.hpp"
 #include "../delta/lab.hpp"
 #include "driven_repair.hpp"
 

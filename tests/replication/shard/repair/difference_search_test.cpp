@@ -1,6 +1,7 @@
 // Two stores find all objects that differ between them, whether few or many objects differ.
 #include <phoenix/crdt/lww_register.hpp>
 
+#include "../../shared_types.hpp"
 #include "driven_repair.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"

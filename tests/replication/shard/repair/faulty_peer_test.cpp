@@ -7,6 +7,7 @@
 #include "../../../codec/random_frames.hpp"
 #include "../../../net/random_seed.hpp"
 #include "../../../support/test_cluster.hpp"
+#include "../../shared_types.hpp"
 #include "../delta/lab.hpp"
 #include "driven_repair.hpp"
 #include "shard/repair/repair_methods.hpp"

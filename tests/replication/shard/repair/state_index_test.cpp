@@ -5,6 +5,7 @@
 #include <phoenix/crdt/rw_set.hpp>
 
 #include "../../../net/heap_in_use.hpp"
+#include "../../shared_types.hpp"
 #include "shard/repair/state_index.hpp"
 
 #include <boost/test/unit_test.hpp>

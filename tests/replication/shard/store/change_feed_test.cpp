@@ -7,6 +7,7 @@
 
 #include "../../../net/random_seed.hpp"
 #include "../../event_log.hpp"
+#include "../../shared_types.hpp"
 #include "shard/store/change_feed.hpp"
 #include "shard/store/key_listing.hpp"
 

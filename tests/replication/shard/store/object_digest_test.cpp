@@ -3,6 +3,8 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
+#include "../../shared_types.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -17,7 +19,7 @@ BOOST_AUTO_TEST_SUITE(object_digest_test)
 
 namespace {
 
-using number_set = crdt::or_set<std::uint32_t>;
+using number_set = crdt::or_set<std::uint64_t>;
 
 /// A type without digests.
 struct highest {

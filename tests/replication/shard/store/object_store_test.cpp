@@ -5,6 +5,8 @@
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "../../shared_types.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>

@@ -1,6 +1,8 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/detail/store/object_table.hpp>
 
+#include "../../shared_types.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <string>

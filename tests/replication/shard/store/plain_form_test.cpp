@@ -4,6 +4,7 @@
 #include <phoenix/replication/types.hpp>
 
 #include "../../../net/random_seed.hpp"
+#include "../../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 
 #include "../../../net/random_seed.hpp"
+#include "../../shared_types.hpp"
 #include "shard/store/prefix_walk.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -4,6 +4,8 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
+#include "../../shared_types.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
