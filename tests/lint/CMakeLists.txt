@@ -59,12 +59,8 @@ phoenix_command_test(lint/char_order_differs_on_arm "${Python3_EXECUTABLE}" -B
 phoenix_command_test(lint/flags "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/flags/try_flags.py"
   "${CMAKE_COMMAND}" "${CMAKE_CXX_COMPILER}")
 
-# A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
-# for g++ 12.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  phoenix_command_test(lint/compile_memory "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/compile_memory.py"
-    "${CMAKE_CXX_COMPILER}")
-endif()
+phoenix_command_test(lint/compiled_once "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/compiled_once.py"
+  "${CMAKE_CXX_COMPILER}" "${CMAKE_NM}")
 
 # Installs this build, and builds a program that uses only find_package(phoenix).
 if(PHOENIX_INSTALL)
