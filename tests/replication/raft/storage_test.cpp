@@ -171,7 +171,7 @@ BOOST_AUTO_TEST_CASE(a_sole_member_notices_the_loss_of_a_short_log_and_refuses_t
     const member_id before = here.status(1).self;
     here.restart(1, disk);
     BOOST_TEST((here.status(1).self != before));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).bootstrap()).what(), "Restore a backup"));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).bootstrap()).what(), "damaged-*"));
 }
 
 BOOST_AUTO_TEST_CASE(a_member_whose_disk_was_reset_joins_again) {

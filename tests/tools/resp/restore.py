@@ -38,7 +38,8 @@ CHUNK_BYTES = 128 * 1024
 KINDS = {"": 2, "p:": 1, "raft:": 2}
 DEADLINE = 4_000_000_000
 PATIENCE = 120 # seconds
-RATIO_MAX = 1.3
+# A hash travels in slices. A string cannot be divided, so one more copy of it exists while it is sent.
+RATIO_MAX = 1.3 + 1 / 3
 AWKWARD = b'1) "tea", \\ $HOME\r\n\0\xff'
 GUIDE_KEYS = ("motto", "cart:7", "guests")
 
@@ -71,7 +72,7 @@ def expect_bounded(given, peers, empty, what):
     ratio = (peak - empty) / (given.limit * MIB)
     say(f"{what}: at most {peak / MIB:.1f} MiB resident, or {ratio:.2f} times the limit of {given.limit} MiB above an empty peer")
     is_sanitized = re.search(rb"__[at]san_init", given.program.read_bytes())
-    expect(ratio <= RATIO_MAX or is_sanitized, f"expected at most {RATIO_MAX} times the limit")
+    expect(ratio <= RATIO_MAX or is_sanitized, f"expected at most {RATIO_MAX:.2f} times the limit")
 
 
 # --- The old cluster.
