@@ -14,5 +14,12 @@ if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
     VALIDATOR phoenix_validate_clang)
   if(NOT CMAKE_CXX_COMPILER)
     unset(CMAKE_CXX_COMPILER CACHE)
+  else()
+    # The default linker needs several seconds for each program.
+    execute_process(COMMAND "${CMAKE_CXX_COMPILER}" -print-prog-name=ld.lld OUTPUT_VARIABLE lld
+      OUTPUT_STRIP_TRAILING_WHITESPACE)
+    if(IS_ABSOLUTE "${lld}" AND EXISTS "${lld}")
+      set(CMAKE_EXE_LINKER_FLAGS_QUICK -fuse-ld=lld CACHE STRING "Linker flags of the build type Quick")
+    endif()
   endif()
 endif()

@@ -22,6 +22,10 @@ foreach(part IN ITEMS admin agents causal client keyspace presence pubsub thread
   target_link_libraries(phoenix_${part} PUBLIC phoenix_node)
   target_link_libraries(phoenix_replication INTERFACE phoenix_${part})
 endforeach()
+if(PHOENIX_SANITIZE)
+  # No sanitized test has a time limit that depends on these.
+  phoenix_leave_unoptimized(phoenix_admin phoenix_agents phoenix_causal phoenix_client phoenix_presence phoenix_pubsub)
+endif()
 # In a batch, these would link a part into a program that only is a client, or only calls matches_glob().
 set_source_files_properties(src/node/client/open_clients.cpp src/node/client/client_writes.cpp
   src/services/pubsub/glob.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -2,6 +2,6 @@ phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL OpenSSL::Crypt
   phoenix_flatbuffers phoenix::net_sim)
 target_sources(phoenix_tests_replication PRIVATE ../net/test_authority.cpp ../support/test_cluster.cpp)
 # A single batch would need too much memory.
-set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 34)
+set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 29)
 # The time that g++ needs grows faster than the number of instantiations in a batch.
 set_source_files_properties(diff/diff_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
