@@ -128,14 +128,17 @@ void import_chunk(object_store& objects, std::span<const std::byte> chunk) {
             in.fail("a type that the shard's summary lists");
         }
         objects.check_change(*type, key);
-        // The object itself is the delta only if it is new. Otherwise, each slice would send all earlier ones again.
-        std::unique_ptr<unpacked_object> delta;
-        if (objects.find_object(*type, key) != nullptr) {
-            delta = type->create(key);
-            objects.stage(*delta, version, state);
-        }
+        const bool is_new = objects.find_object(*type, key) == nullptr;
         const std::size_t index = objects.join(version, key, state).value();
-        objects.publish(index, delta != nullptr ? *delta : objects.unpack(index));
+        if (is_new) {
+            objects.publish(index, objects.unpack(index));
+            continue;
+        }
+        // Publishing the object would send all earlier slices again. The slice is decoded anew only after the join, so
+        // that two copies of a large value do not exist together.
+        const std::unique_ptr<unpacked_object> delta = type->create(key);
+        objects.stage(*delta, version, state);
+        objects.publish(index, *delta);
     }
 }
 
