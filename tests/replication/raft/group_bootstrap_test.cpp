@@ -117,11 +117,12 @@ BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "no link to node 3"));
 
     here.groups_at_start[3] = 0;
+    // A node lists its directory before it links. With a slow disk, it links before it has read its log.
+    here.world.change_disk(here.machine(3), {.operation = 200ms});
     here.world.start(here.machine(3));
-    // A node lists its directory before it links, so the stall begins after that request.
-    here.await([&] { return here[3].is_running(); });
-    here.world.run_for(1ns);
+    here.await([&] { return here[3].links() == 2; });
     here.world.stall_disk(here.machine(3), 7s);
+    here.world.change_disk(here.machine(3), {});
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "node 3 has not said"));
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "exists already, on node 3"));
 }
