@@ -9,9 +9,9 @@ from pathlib import Path, PurePosixPath
 import tree
 
 LIST = "sources.txt"
-# Folders without a sources.txt. The sources in common and tests/bench are named directly in the build files. Those in
+# Sources without a sources.txt. The first file and those in tests/bench are named directly in the build files. Those in
 # tests/lint and tests/compatibility belong to no build.
-APART = ("common/", "tests/bench/", "tests/compatibility/", "tests/lint/")
+APART = ("common/library_facts.cpp", "tests/bench/", "tests/compatibility/", "tests/lint/")
 
 
 def owner(path, folders):
