@@ -1,4 +1,6 @@
 find_package(rapidcheck REQUIRED)
+# The longest suite needs a minute of CPU time, and shares the processors with other tests.
+set(PHOENIX_TEST_TIMEOUT 900)
 phoenix_boost_tests(crdt phoenix::crdt rapidcheck)
 if(NOT PHOENIX_SANITIZE)
   # Unlike other tests, these run longer than they compile: thousands of random histories take seven times as long at -O0.
