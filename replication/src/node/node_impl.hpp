@@ -18,6 +18,7 @@
 #include "node/backup/restoration.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
+#include "node/memory_shares.hpp"
 #include "node/optional_parts.hpp"
 #include "node/rights_exchange.hpp"
 #include "node/status_rows.hpp"
@@ -39,15 +40,6 @@ namespace phoenix::replication::detail {
 
 [[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
                                              const crdt::replica_id& self);
-
-/// Throws errc::invalid_options unless `bytes` is a valid node_options::memory_max.
-void validate_memory_max(std::size_t bytes);
-
-/// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
-[[nodiscard]] node_options with_memory_shares(node_options options);
-
-/// Returns the share of each buffer. `options` must be a result of with_memory_shares().
-[[nodiscard]] memory_status memory_shares_of(const node_options& options) noexcept;
 
 /// Returns the key with which the members of a cluster hash their objects.
 [[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
