@@ -41,6 +41,15 @@ def restore_copy():
             shutil.copy(ROOT / name, COPY / name)
 
 
+def configure():
+    """Takes the patched files out of their batches, so that each patch compiles only one file again."""
+    patched = {name for patch in HERE.glob("*.patch") for name in re.findall(r"^\+\+\+ b/(\S+)", patch.read_text(), re.MULTILINE)}
+    script = COPY / "patched_files.cmake"
+    script.write_text(f"cmake_language(DEFER CALL set_source_files_properties {' '.join(sorted(patched))}\n"
+                      "  DIRECTORY replication PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)\n")
+    run("cmake", "--preset", "quick", f"-DCMAKE_PROJECT_INCLUDE={script}")
+
+
 def build():
     run("cmake", "--build", "--preset", "quick", "--target", "phoenix_sim")
 
@@ -73,8 +82,7 @@ def main():
     if given.check:
         return
     restore_copy()
-    # Each patch compiles a batch again, so small batches are faster.
-    run("cmake", "--preset", "quick", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=16")
+    configure()
     build()
     unchanged = shutil.copy(SIMULATOR, COPY / "unchanged-sim")
     if missed := [patch.stem for patch in patches if not is_found(patch, unchanged)]:
