@@ -123,6 +123,9 @@ endforeach
 # python3 check_coroutines.py FILE...
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 install_data('LICENSE', 'net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
+# The sources of the Python package, for `pip install`. Its setup.py finds the schemas beside its folder.
+install_subdir('examples/python', install_dir: get_option('datadir') / 'phoenix',
+  exclude_files: ['CMakeLists.txt', 'meson.build'], exclude_directories: ['phoenix/__pycache__'])
 pkgconfig = import('pkgconfig')
 # Meson lists all dependencies of a shared library as private, so `libraries` names those that public headers call.
 pkgconfig.generate(phoenix_common, description: 'Phoenix: code that its other libraries share')

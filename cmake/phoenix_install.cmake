@@ -68,6 +68,9 @@ if(NOT PHOENIX_NET_ONLY)
     FILES_MATCHING PATTERN "*.hpp")
   install(DIRECTORY "${PROJECT_SOURCE_DIR}/codec/schema" DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix"
     FILES_MATCHING PATTERN "*.fbs" PATTERN released EXCLUDE)
+  # The sources of the Python package, for `pip install`. Its setup.py finds the schemas beside its folder.
+  install(DIRECTORY "${PROJECT_SOURCE_DIR}/examples/python" DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix"
+    FILES_MATCHING PATTERN "*.py" PATTERN "*.toml" PATTERN __pycache__ EXCLUDE)
 endif()
 
 set(optional_libraries "")

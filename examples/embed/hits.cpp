@@ -1,6 +1,7 @@
 // Processes that share a counter. Each start adds one. In two terminals:
 //   hits 1 127.0.0.1:7901 127.0.0.1:7902
 //   hits 2 127.0.0.1:7902 127.0.0.1:7901
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <iostream>
@@ -18,6 +19,7 @@ int main(int argc, char** argv) {
 
     phoenix::net::loop loop;
     node node(loop, options);
+    accept_client_writes<counter>(node);
     auto hits = node.open<counter>("hits");
     const auto watching = hits.on_change([](const counter& all) { std::cout << all.value() << std::endl; });
     hits.update([](auto count) { count.increment(); });

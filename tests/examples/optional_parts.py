@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The first program contains none of the optional parts, and phoenix-peer contains those that it needs.
+"""The example rpc contains none of the optional parts, and phoenix-peer contains those that it needs.
 
-  optional_parts.py PHOENIX_PEER HITS
+  optional_parts.py PHOENIX_PEER RPC
 """
 
 import subprocess
@@ -24,11 +24,11 @@ def symbols_of(program):
 
 
 if __name__ == "__main__":
-    peer, hits = map(symbols_of, sys.argv[1:3])
-    if "::node_impl::" not in hits:
+    peer, rpc = map(symbols_of, sys.argv[1:3])
+    if "::node_impl::" not in rpc:
         print("skipped: the libraries are shared, or the programs are stripped")
         sys.exit(77)
     for name in UNUSED + USED_BY_PEER:
-        expect(f"::{name}::" not in hits, f"expected no {name} in hits")
+        expect(f"::{name}::" not in rpc, f"expected no {name} in rpc")
     for name in USED_BY_PEER:
         expect(f"::{name}::" in peer, f"expected {name} in phoenix-peer")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks the section "redis_value" of docs/reference/wire-encodings.md against running peers, with the decoder in
-examples/python.
+tests/support/redis_value.py.
 
   python_keys.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -15,22 +15,23 @@ from unittest import mock
 import search_path  # noqa: F401
 import judge
 import python_example  # noqa: F401
-from client import EXPIRE, PERSIST, REMOVE, Client, Rejected
-from crdts import NEVER, Reader, varint
 from differences import set_link
 from judge import expect
-from link import FRAME_BYTES_MAX
-from merkle import type_id
 from peers.contents import read_all
 from peers.processes import HOST, ROOT, Cluster, Failed, within
 from peers.resp import ReplyError
-from redis_value import RedisValue
+from phoenix.crdts import NEVER
+from phoenix.link import FRAME_BYTES_MAX
+from phoenix.merkle import type_id
+from phoenix.session import EXPIRE, PERSIST, REMOVE, Rejected, Session
+from phoenix.values import Reader, varint
+from redis_value import REDIS_VALUE
 
 FUTURE_MS = 2**42
 
 
 def connect(cluster, peer, **options):
-    return Client((HOST, peer.listen), cluster.name, cluster.secret_file.read_bytes(), [RedisValue], **options)
+    return Session((HOST, peer.listen), cluster.name, cluster.secret_file.read_bytes(), [REDIS_VALUE], **options)
 
 
 def comparable(value):
@@ -45,8 +46,8 @@ def comparable(value):
 def expect_same_keys(client, redis):
     within(20, lambda: client.member_root() == client.tree.hash(), "equal roots")
     expected = {key: (value, redis("PEXPIRETIME", key)) for key, value in read_all(redis).items()}
-    found = {key.decode(): (comparable(state.value), -1 if state.deadline_ms == NEVER else state.deadline_ms)
-             for key, state in client.objects.values()}
+    found = {key.decode(): (comparable(state.value), -1 if state.deadline_us == NEVER else state.deadline_us // 1000)
+             for _, key, state in client.objects.values()}
     for key in expected | found:
         expect(found.get(key) == expected.get(key), f"{key}: expected {expected.get(key)}, found {found.get(key)}")
 
@@ -56,15 +57,15 @@ def the_documented_example_is_right(client, redis):
     text = (ROOT / page).read_text()
     state, content = (bytes.fromhex("".join(re.findall(rf"(?m)^\| {what} \| `([0-9a-f ]+)`", text)))
                       for what in ("state", "content"))
-    expect(RedisValue(Reader(state[1:])).content == content, "expected the documented content for the documented state")
-    expect(f"{type_id(RedisValue):#x}" in text, f"expected the id {type_id(RedisValue):#x} in {page}")
+    expect(REDIS_VALUE.decode(Reader(state[1:])).content == [content], "expected the documented content for the documented state")
+    expect(f"{type_id(REDIS_VALUE):#x}" in text, f"expected the id {type_id(REDIS_VALUE):#x} in {page}")
 
     # Whole states have starts only while changes are missing. Here, 2 of 9 increments have arrived, and no decrements.
-    expect(RedisValue(Reader(bytes.fromhex("02 01 01 07 45 09 04 02 00"))).value == b"2", "expected starts to count")
+    expect(REDIS_VALUE.decode(Reader(bytes.fromhex("02 01 01 07 45 09 04 02 00"))).value == b"2", "expected starts to count")
 
     with mock.patch.object(client, "store", wraps=client.store) as store:
         redis.pipeline([("SET", "k", 5), ("PEXPIREAT", "k", FUTURE_MS), ("INCRBY", "k", 3)])
-        within(20, lambda: client.poll() and client.read(RedisValue, b"k") == b"8", "the key of the example")
+        within(20, lambda: client.poll() and client.read(REDIS_VALUE, b"k") == b"8", "the key of the example")
     sent = store.call_args.args[-1]
     # The example has another incarnation and another timestamp.
     sent = sent.replace(varint(Reader(sent[4:]).varint()), varint(7))
@@ -78,16 +79,16 @@ def operations_act_like_commands(client, redis):
     for operation, key, *arguments in (("set", b"s", b"40"), ("incrby", b"s", -300), ("sadd", b"m", b"a"),
                                        ("sadd", b"m", b"b"), ("srem", b"m", b"a"), ("hset", b"h", b"f", b"1"),
                                        ("hincrby", b"h", b"g", 5), ("hdel", b"h", b"f"), ("set", b"m", b"")):
-        client.update(RedisValue, key, operation, *arguments)
+        client.update(REDIS_VALUE, key, operation, *arguments)
         redis(operation, b"twin:" + key, *arguments)
         keys = read_all(redis)
-        expect(keys[key.decode()] == keys["twin:" + key.decode()] == comparable(client.read(RedisValue, key)),
+        expect(keys[key.decode()] == keys["twin:" + key.decode()] == comparable(client.read(REDIS_VALUE, key)),
                f"expected {operation} to act like the command, found {keys}")
     with suppress(Rejected):
-        client.update(RedisValue, b"h", "sadd", b"a")
+        client.update(REDIS_VALUE, b"h", "sadd", b"a")
         raise Failed("expected the peer to reject SADD on a hash")
     for action, low, high in ((EXPIRE, 900, 1000), (PERSIST, -1, -1), (REMOVE, -2, -2)):
-        client.write(RedisValue, b"s", action, lifetime_us=10**9 if action == EXPIRE else 0)
+        client.write(REDIS_VALUE, b"s", action, lifetime_us=10**9 if action == EXPIRE else 0)
         expect(low <= redis("TTL", "s") <= high, f"action {action}: expected the TTL {high}, found {redis('TTL', 's')}")
         expect_same_keys(client, redis)
 
@@ -96,18 +97,18 @@ def a_large_key_arrives_and_is_repaired_in_parts(client, redis, random):
     value = random.randbytes(FRAME_BYTES_MAX // 2 + 1000).hex().encode()
     redis("SET", "large", value.decode())
     expect_same_keys(client, redis)
-    expect(client.read(RedisValue, b"large") == value, "expected the large value in the copy")
-    client.store(client.tree.name(type_id(RedisValue), b"large"))
-    expect(client.repair() == 1 and client.read(RedisValue, b"large") == value, "expected the large value again")
+    expect(client.read(REDIS_VALUE, b"large") == value, "expected the large value in the copy")
+    client.store(client.tree.name(type_id(REDIS_VALUE), b"large"))
+    expect(client.repair() == 1 and client.read(REDIS_VALUE, b"large") == value, "expected the large value again")
     redis("DEL", "large")
 
 
 def an_expired_key_is_hidden(client, redis):
     """Needs an absent peer, which keeps the key from being deleted."""
-    client.update(RedisValue, b"brief", "set", b"x")
+    client.update(REDIS_VALUE, b"brief", "set", b"x")
     redis("PEXPIRE", "brief", 50)
-    within(20, lambda: client.poll() and client.read(RedisValue, b"brief") is None, "the key to expire")
-    expect(any(key == b"brief" for key, _ in client.objects.values()), "expected the expired key to stay in the copy")
+    within(20, lambda: client.poll() and client.read(REDIS_VALUE, b"brief") is None, "the key to expire")
+    expect(any(key == b"brief" for _, key, _ in client.objects.values()), "expected the expired key to stay in the copy")
     expect(client.member_root() == client.tree.hash(), "expected equal roots with an expired key")
 
 

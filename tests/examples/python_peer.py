@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""The peer of examples/python shares a counter and a set with two processes of hello-clients, which have default options.
+"""The peer of examples/python shares a counter and a set with two processes of python_node, which have default options.
 
   python_peer.py PHOENIX_PEER [--seed N] [--short]
 
-The test takes hello-clients and hits from the build tree of PHOENIX_PEER.
+The test takes python_node and rpc from the build tree of PHOENIX_PEER.
 """
 
 import io
@@ -19,27 +19,28 @@ from unittest import mock
 
 import search_path  # noqa: F401
 import judge
-from python_example import BUILT_EXAMPLES, GENERATED, SOURCES
+from python_example import BUILT_EXAMPLES, BUILT_TESTS, GENERATED, SOURCES
 
-import link
-from client import CHILDREN, LIST, Client, Rejected
 from crc32c import crc32c
-from crdts import Counter, Names
 from judge import expect
-from merkle import type_id
 from peers.processes import ENDS_WITH_US, HOST, Failed, free_ports, within
+from phoenix import Client, Counter, Rejected, Set, link
+from phoenix.merkle import type_id
+from phoenix.session import CHILDREN, LIST, Session
 
+NODE = BUILT_TESTS / "python_node"
 SECRET = b"a real cluster reads this from a file"
+COUNTER, NAMES = Counter(), Set(str)
 COUNTERS = 2500 # more than 16 leaves hold, so the root has grandchildren
-WRONG_COUNTER = bytes([1, 1, 9, 2, 77, 0]) # node 9 has counted to 77
+WRONG_COUNTER = bytes([1, 1, 9, 2, 1, 77, 0, 0]) # node 9 has counted to 77
 
 
 class Program:
     """A process that gets lines of input, and whose output is collected."""
 
-    def __init__(self, *command):
+    def __init__(self, *command, path=f"{SOURCES}:{GENERATED}"):
         self.process = subprocess.Popen([*ENDS_WITH_US, *map(str, command)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True, env={**os.environ, "PYTHONPATH": GENERATED})
+                                        stderr=subprocess.STDOUT, text=True, env={**os.environ, "PYTHONPATH": path})
         self.lines = []
         threading.Thread(target=self.collect, daemon=True).start()
 
@@ -47,6 +48,9 @@ class Program:
         return self
 
     def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
         self.process.kill()
         self.process.wait()
 
@@ -61,12 +65,12 @@ class Program:
         within(20, lambda: line in self.lines, lambda: f"the line {line!r} (found {self.lines[-5:]})")
 
 
-def connect(port, types=(Counter, Names), secret=SECRET):
+def connect(port, types=(COUNTER, NAMES), secret=SECRET):
     def attempt():
         with suppress(ConnectionRefusedError):
-            return Client((HOST, port), "hello", secret, types)
+            return Session((HOST, port), "hello", secret, types)
 
-    return within(20, attempt, "hello-clients to listen")
+    return within(20, attempt, "python_node to listen")
 
 
 def expect_error(kind, words, call, *arguments, **options):
@@ -92,30 +96,30 @@ def changes_flow_both_ways(ports, nodes):
         expect_equal_roots(client)
         for node, name in zip(nodes, ("Ann", "Bob")):
             node.type(name)
-        expect_value(client, Names, b"guests", {b"Ann", b"Bob"})
-        expect_value(client, Counter, b"hits", 2)
+        expect_value(client, NAMES, b"guests", {"Ann", "Bob"})
+        expect_value(client, COUNTER, b"hits", 2)
 
-        client.update(Counter, b"hits", "increment", 300)
-        client.update(Counter, b"hits", "decrement", 2)
-        expect(client.read(Counter, b"hits") == 300, "expected a client to read its own writes at once")
+        client.update(COUNTER, b"hits", "increment", 300)
+        client.update(COUNTER, b"hits", "decrement", 2)
+        expect(client.read(COUNTER, b"hits") == 300, "expected a client to read its own writes at once")
         # The first node's only dot goes, so the second node has another rank in the content than in the state.
-        client.update(Names, b"guests", "remove", b"Ann")
+        client.update(NAMES, b"guests", "remove", "Ann")
         expect_equal_roots(client)
         nodes[1].type("-Bob")
-        expect_value(client, Names, b"guests", None)
-        client.update(Names, b"guests", "add", b"Di")
-        client.update(Names, b"guests", "clear")
+        expect_value(client, NAMES, b"guests", set())
+        client.update(NAMES, b"guests", "add", "Di")
+        client.update(NAMES, b"guests", "clear")
         expect_equal_roots(client)
-        client.update(Names, b"guests", "add", b"Cy")
-        expect_error(Rejected, "expected", client.update, Counter, b"hits", "increment", -1)
-        unknown = type("Unknown", (Counter,), {"name": b"tally"})
+        client.update(NAMES, b"guests", "add", "Cy")
+        expect_error(Rejected, "expected", client.update, COUNTER, b"hits", "increment", -1)
+        unknown = COUNTER.named("tally")
         expect_error(Rejected, "found tally", client.update, unknown, b"hits", "increment", 1)
         expect_equal_roots(client)
     for node in nodes:
         node.expect("300 greetings from Cy")
     with connect(ports[1]) as other:
         expect(other.member_root() == client.tree.hash(), "expected the same root at the second node")
-    with connect(ports[1], [Names]) as partial:
+    with connect(ports[1], [NAMES]) as partial:
         expect(len(partial.objects) == 1, f"expected only the set, found {partial.objects}")
         expect_equal_roots(partial)
 
@@ -126,14 +130,14 @@ def the_command_line_writes_and_watches(ports):
         secret_file.write_bytes(SECRET + b"\n")
 
         def peer(port, *command):
-            return Program(sys.executable, "-B", SOURCES / "peer.py", f"{HOST}:{port}", "--cluster", "hello",
+            return Program(sys.executable, "-B", "-m", "phoenix", f"{HOST}:{port}", "--cluster", "hello",
                            "--secret-file", secret_file, *command)
 
         with peer(ports[1], "watch") as watcher:
-            watcher.expect("names b'guests' = [b'Cy']")
-            with peer(ports[0], "increment", "hits", 5) as writer:
-                writer.expect("counter b'hits' = 305")
-            watcher.expect("counter b'hits' = 305")
+            watcher.expect("set<string> 'guests' = ['Cy']")
+            with peer(ports[0], "update", "counter", "hits", "increment", 5) as writer:
+                writer.expect("counter 'hits' = 305")
+            watcher.expect("counter 'hits' = 305")
         with connect(ports[0]) as client, peer(ports[0], "show") as shown:
             shown.expect(f"root of the copy: {client.member_root().hex()}")
 
@@ -147,14 +151,14 @@ def forgeries_are_refused(port):
             message.mac[0] ^= 1
         return message
 
-    with mock.patch("link.decode", altered_proof):
+    with mock.patch("phoenix.link.decode", altered_proof):
         expect_error(ConnectionError, "wrong proof", connect, port)
 
     # A correct frame in a record with a wrong tag.
     ping = link.encode("Ping", {"token": 1})
     body = struct.pack("<BxxxII", link.KINDS["Ping"], len(ping), len(ping)) + ping
     frame = struct.pack("<I", crc32c(body)) + body + bytes(-len(ping) % 8)
-    forged = io.BytesIO(struct.pack("<Q", len(frame)) + frame + bytes(16))
+    forged = bytearray(struct.pack("<Q", len(frame)) + frame + bytes(16))
     with connect(port) as client, mock.patch.object(client.link, "input", forged):
         expect_error(ConnectionError, "altered", client.member_root)
 
@@ -194,32 +198,32 @@ def a_repair_does_not_undo_a_later_change(port):
         def wait_and_write(table, original=client._wait_for):
             message = original(table)
             if table == "RpcReply" and message.method == b"phoenix.objects":
-                client.update(Counter, b"hits", "increment", 1)
+                client.update(COUNTER, b"hits", "increment", 1)
             return message
 
-        before = client.read(Counter, b"hits")
-        client.store(client.tree.name(type_id(Counter), b"hits"))
+        before = client.read(COUNTER, b"hits")
+        client.store(client.tree.name(type_id(COUNTER), b"hits"))
         with mock.patch.object(client, "_wait_for", wait_and_write):
             client.repair()
-        expect(client.read(Counter, b"hits") == before + 1, "expected the client to ignore the outdated copy")
+        expect(client.read(COUNTER, b"hits") == before + 1, "expected the client to ignore the outdated copy")
 
 
 def a_descent_finds_differences(ports, random):
-    with connect(ports[0], [Counter]) as writer:
+    with connect(ports[0], [COUNTER]) as writer:
         for number in range(1, COUNTERS + 1):
-            writer.update(Counter, b"c%d" % number, "increment", number)
-    with connect(ports[1], [Counter]) as client:
+            writer.update(COUNTER, b"c%d" % number, "increment", number)
+    with connect(ports[1], [COUNTER]) as client:
         within(20, lambda: client.member_root() == client.tree.hash() == writer.tree.hash(), "equal roots everywhere")
         expect(expect_repair(client, 0, "no difference")[0] == [], "expected no descent below equal roots")
 
         number = random.randint(1, COUNTERS)
         for what, key, state, value in (("a wrong object", b"c%d" % number, WRONG_COUNTER, number),
                                         ("a lost object", b"c%d" % number, b"", number),
-                                        ("a surplus object", b"surplus", WRONG_COUNTER, None)):
-            client.store(client.tree.name(type_id(Counter), key), type_id(Counter), key, state)
-            expect(client.read(Counter, key) != value, f"expected {what} in the copy")
+                                        ("a surplus object", b"surplus", WRONG_COUNTER, 0)):
+            client.store(client.tree.name(type_id(COUNTER), key), type_id(COUNTER), key, state)
+            expect(client.read(COUNTER, key) != value, f"expected {what} in the copy")
             steps, size = expect_repair(client, 1, what)
-            expect(client.read(Counter, key) == value, f"{what}: expected {value}, found {client.read(Counter, key)}")
+            expect(client.read(COUNTER, key) == value, f"{what}: expected {value}, found {client.read(COUNTER, key)}")
             expect(steps == [(CHILDREN, 0), (CHILDREN, 4), (LIST, 8)], f"{what}: expected two levels, found {steps}")
             expect(size < 2200, f"{what}: expected fewer than 2,200 bytes, found {size}") # a whole list has 40,000
 
@@ -232,43 +236,42 @@ def a_descent_finds_differences(ports, random):
 
 def a_program_without_optional_parts_says_so():
     own, other = free_ports(2)
-    member = (HOST, own), "tea", b"read this from a file", []
+    member = (HOST, own), "shop", SECRET, []
 
     def attempt():
         with suppress(ConnectionRefusedError):
             return link.Link(*member)
 
-    with Program(BUILT_EXAMPLES / "hits", 1, f"{HOST}:{own}", f"{HOST}:{other}"):
-        opened = within(20, attempt, "hits to listen")
+    with Program(BUILT_EXAMPLES / "rpc", 1, own, 2, other):
+        opened = within(20, attempt, "rpc to listen")
         opened.close()
         no_pubsub, no_presence = 1 << 25, 1 << 26
         found = opened.welcome.features & (no_pubsub | no_presence)
         expect(found == no_pubsub | no_presence, f"expected no optional parts, found the features {found:#x}")
-        expect_error(ConnectionError, "accept_client_reads", Client, *member)
+        expect_error(ConnectionError, "accept_client_reads", Session, *member)
 
 
-def a_client_of_a_loading_node_says_why_it_waits(program):
+def a_client_of_a_loading_node_says_why_it_waits():
     ports = free_ports(2)
     clients = []
-    waiting = threading.Thread(target=lambda: clients.append(connect(ports[0])), daemon=True)
-    with Program(program, 1, *ports), redirect_stderr(io.StringIO()) as said:
+    waiting = threading.Thread(target=lambda: clients.append(Client(f"{HOST}:{ports[0]}", "hello", SECRET, [])), daemon=True)
+    with Program(NODE, 1, *ports), redirect_stderr(io.StringIO()) as said:
         waiting.start()
         within(20, lambda: "loading" in said.getvalue(), "the client to say why it waits")
-        with Program(program, 2, *ports[::-1]):
+        with Program(NODE, 2, *ports[::-1]):
             within(20, lambda: clients, "the client to get its copy")
-            clients[0].link.close()
+            clients[0].close()
 
 
 def run(_given, random):
     ports = free_ports(2)
-    program = BUILT_EXAMPLES / "hello-clients"
-    with Program(program, 1, *ports) as first, Program(program, 2, *ports[::-1]) as second:
+    with Program(NODE, 1, *ports) as first, Program(NODE, 2, *ports[::-1]) as second:
         changes_flow_both_ways(ports, (first, second))
         the_command_line_writes_and_watches(ports)
         forgeries_are_refused(ports[0])
         a_repair_does_not_undo_a_later_change(ports[0])
         a_descent_finds_differences(ports, random)
-    a_client_of_a_loading_node_says_why_it_waits(program)
+    a_client_of_a_loading_node_says_why_it_waits()
     a_program_without_optional_parts_says_so()
 
 

@@ -1,4 +1,4 @@
-"""Makes the modules of examples/python available to a test. Import this module before them.
+"""Makes the package in examples/python available to a test. Import this module before it.
 
 The first argument of the test must be phoenix-peer in a build tree, which also has the code that flatc has generated.
 """
@@ -25,5 +25,7 @@ if len(sys.argv) < 2 or not Path(sys.argv[1]).is_file():
     sys.exit(sys.modules["__main__"].__doc__)
 SOURCES = ROOT / "examples" / "python"
 BUILT_EXAMPLES = Path(sys.argv[1]).resolve().parents[2] / "examples"
+BUILT_TESTS = BUILT_EXAMPLES.parent / "tests" / "examples"
 GENERATED = BUILT_EXAMPLES / "python"
-sys.path += [str(SOURCES), str(GENERATED)]
+# These come first, so that an installed package cannot take their place.
+sys.path[1:1] = [str(SOURCES), str(GENERATED)]

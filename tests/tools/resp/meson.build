@@ -19,7 +19,7 @@ test('tools/resp/plain_frames', python,
   args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
 foreach judge : ['stalled_clients', 'wire_small_peer_blocks_collection']
   test('tools/resp/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
-    suite: 'peers', depends: [python_schema, example_programs['hello-clients'], example_programs['hits']])
+    suite: 'peers', depends: python_schema)
 endforeach
 test('tools/resp/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
   timeout: 300, suite: 'peers')

@@ -14,10 +14,10 @@ import search_path  # noqa: F401
 import judge
 import python_example  # noqa: F401
 from judge import expect
-from link import Link, decode, encode, schema
-from merkle import MerkleTree, type_id
 from peers.processes import HOST, Cluster
-from redis_value import RedisValue
+from phoenix.link import Link, decode, encode, schema
+from phoenix.merkle import MerkleTree, type_id
+from redis_value import REDIS_VALUE
 
 MEMBERS, MEMBER_BYTES = 1500, 1000
 
@@ -26,11 +26,11 @@ def run(given, random):
     with Cluster(given.program) as cluster:
         peer, _ = cluster.mesh(["auto"] * 2, options=["--memory-max", "32MiB"])
         secret = cluster.secret_file.read_bytes()
-        name = MerkleTree(cluster.name, secret, False).name(type_id(RedisValue), b"large")
+        name = MerkleTree(cluster.name, secret, False).name(type_id(REDIS_VALUE), b"large")
         links, fetchers, pinged = [], [], 0
 
         def connect(table):
-            links.append(Link((HOST, peer.listen), cluster.name, secret, [type_id(RedisValue)]))
+            links.append(Link((HOST, peer.listen), cluster.name, secret, [type_id(REDIS_VALUE)]))
             links[-1].send(table)
             return links[-1]
 

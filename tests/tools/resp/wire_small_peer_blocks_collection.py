@@ -8,10 +8,10 @@ deleted and expire. The peers free these keys all the same.
 import search_path  # noqa: F401
 import judge
 import python_example  # noqa: F401
-from client import Client
 from judge import expect
 from peers.processes import HOST, Cluster, within
-from redis_value import RedisValue
+from phoenix.session import Session
+from redis_value import REDIS_VALUE
 
 
 def kept(peer):
@@ -23,11 +23,11 @@ def run(given, _random):
     with Cluster(given.program) as cluster:
         peer = cluster.mesh(["auto"] * 3)[0]
         secret = cluster.secret_file.read_bytes()
-        with Client((HOST, peer.listen), cluster.name, secret, [RedisValue]) as node, peer.client() as redis:
+        with Session((HOST, peer.listen), cluster.name, secret, [REDIS_VALUE]) as node, peer.client() as redis:
             redis.pipeline(command for i in range(1000)
                            for command in (("SET", f"d{i}", 1), ("DEL", f"d{i}"), ("SET", f"e{i}", 1, "PX", 100)))
             expect(kept(peer) != [0, 0], "expected the status to count the keys before they are freed")
-            node.update(RedisValue, b"last", "set", b"stays")
+            node.update(REDIS_VALUE, b"last", "set", b"stays")
 
             def is_freed():
                 node.member_root() # handles all earlier frames, and fails if the link has ended

@@ -5,10 +5,11 @@ import hmac
 import struct
 from bisect import bisect_left
 
-from crdts import string, varint
-from link import sha256
+from .link import sha256
+from .values import string, varint
 
 NAME_BITS = 61
+TYPE_NAME_BYTES_MAX = 160
 LEAF_ENTRIES_MAX = 128
 HASHED_ENCODING_VERSION = 5
 
@@ -36,9 +37,15 @@ def number(digest):
     return first_u64(digest) % (2**NAME_BITS - 1) or 1
 
 
-def type_id(crdt):
-    data = string(crdt.name) + (varint(crdt.version) if crdt.version > 1 else b"")
+def bytes_hash(data):
     return xxh3_64(data, len(data), 0)
+
+
+def type_id(crdt):
+    name = crdt.name.encode()
+    if len(name) > TYPE_NAME_BYTES_MAX and not crdt.is_named:
+        name = b"%s#%d" % (name[:TYPE_NAME_BYTES_MAX], bytes_hash(string(name)))
+    return bytes_hash(string(name) + (varint(crdt.version) if crdt.version > 1 else b""))
 
 
 class MerkleTree:
@@ -57,6 +64,10 @@ class MerkleTree:
         result = xxh3_128(data, len(data), self.xxh3_secret, len(self.xxh3_secret))
         return u64(result.low, result.high)
 
+    def sum(self, entries):
+        words = [struct.unpack("<4Q", self.keyed_hash(entry).ljust(32, b"\0")) for entry in entries]
+        return u64(*(sum(column) % 2**64 for column in zip(*words)))
+
     def scope(self, type_ids):
         check = first_u64(self.keyed_hash(b"")) ^ HASHED_ENCODING_VERSION
         return first_u64(self.keyed_hash(u64(check, *sorted(type_ids))))
@@ -65,9 +76,13 @@ class MerkleTree:
         return number(self.keyed_hash(u64(type_id) + string(key)))
 
     def update(self, name, content):
-        """Sets the entry of an object, or erases it if the object has no content."""
+        """Sets the entry of an object, or erases it if the object has no content.
+
+        `content` is a list of parts. Each is bytes, or a list of the entries of a sum.
+        """
         if content:
-            digest = self.keyed_hash(u64(name) + self.keyed_hash(content))
+            data = b"".join(part if isinstance(part, bytes) else self.sum(part) for part in content)
+            digest = self.keyed_hash(u64(name) + self.keyed_hash(data))
             self.states[name] = u64(number(digest)) + (digest[8:] if self.tree_only else b"")
         else:
             self.states.pop(name, None)

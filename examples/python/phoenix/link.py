@@ -3,8 +3,10 @@
 import hashlib
 import hmac
 import secrets
+import select
 import socket
 import struct
+from types import SimpleNamespace
 
 import flatbuffers
 from crc32c import crc32c
@@ -12,13 +14,16 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 import phoenix_generated as schema
 
-schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmetic can round to a float.
+# Without NumPy, the generated code unpacks a vector one element at a time, which takes seconds for a megabyte. With it,
+# vectors hold numpy.uint64, which arithmetic can round to a float. This stand-in makes it call VectorTable instead.
+schema.np = SimpleNamespace(ndarray=None)
 
 WIRE_VERSION = 14
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
 TIMEOUT_SECONDS = 10
+LASTING_BYE_CODES = {1, 2, 3, 4, 13}  # a violation of the protocol, or another version, cluster, secret or security
 
 # The kinds of frames on each lane, by the names of their tables.
 CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6, "StateDigest": 33,
@@ -26,6 +31,10 @@ CONTROL = {"Hello": 1, "Proof": 2, "Welcome": 3, "Bye": 4, "Ping": 5, "Pong": 6,
 BULK = {"ClientObjects": 148, "RpcRequest": 35, "RpcReply": 36}
 KINDS = CONTROL | BULK
 TABLES = {kind: table for table, kind in KINDS.items()}
+
+
+class Refused(ConnectionError):
+    """The two sides do not fit each other, so that another attempt would fail, too."""
 
 
 def require(condition, problem):
@@ -45,8 +54,18 @@ def encode(table, fields):
     return bytes(builder.Output())
 
 
+class VectorTable(flatbuffers.table.Table):
+    def GetVectorAsNumpy(self, flags, offset):
+        start, length = self.Vector(offset), self.VectorLen(offset)
+        if flags.bytewidth == 1:
+            return bytearray(self.Bytes[start:start + length])
+        return list(struct.unpack_from(f"<{length}{flags.packer_type.format[-1]}", self.Bytes, start))
+
+
 def decode(table, payload):
-    message = getattr(schema, table + "T").InitFromObj(getattr(schema, table).GetRootAs(payload))
+    root = getattr(schema, table).GetRootAs(payload)
+    root._tab = VectorTable(payload, root._tab.Pos)
+    message = getattr(schema, table + "T").InitFromObj(root)
     vars(message).update({name: b"" for name, value in vars(message).items() if value is None})  # absent means empty
     return message
 
@@ -71,10 +90,16 @@ class Link:
         self.frame_bytes_max = FRAME_BYTES_MAX
         self.socket = socket.create_connection(address, TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.input = self.socket.makefile("rb")
+        self.input = bytearray()  # received, but not yet read
         self.verified = bytearray()  # the unread data of records
         self.outgoing = self.incoming = None  # a Gmac, once records have begun
+        try:
+            self._shake_hands(cluster, secret, type_ids)
+        except BaseException:
+            self.close()
+            raise
 
+    def _shake_hands(self, cluster, secret, type_ids):
         our_hello = self.send("Hello", wireMin=WIRE_VERSION, wireMax=WIRE_VERSION, cluster=cluster, node=CLIENT_NODE,
                               incarnation=1 + secrets.randbits(48), nonce=secrets.token_bytes(32), features=1)
         transcript = sha256(sha256(our_hello) + sha256(self._expect("Hello")))
@@ -85,18 +110,26 @@ class Link:
         self.send("Proof", mac=mac(b"phoenix dialer"))
         self.outgoing = Gmac(mac(b"phoenix dialer records"))
         proof = decode("Proof", self._expect("Proof"))
-        require(hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")), "wrong proof: compare the secrets")
+        if not hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")):
+            raise Refused("wrong proof: compare the secrets")
         self.incoming = Gmac(mac(b"phoenix acceptor records"))
 
         limits = schema.LimitsT()
         limits.frameBytesMax = FRAME_BYTES_MAX
-        self.send("Welcome", software="peer.py", frames=limits, windowBytes=2 * FRAME_BYTES_MAX, typeIds=sorted(type_ids))
+        self.send("Welcome", software="Python", frames=limits, windowBytes=2 * FRAME_BYTES_MAX, typeIds=sorted(type_ids))
         self.welcome = decode("Welcome", self._expect("Welcome"))
         self.frame_bytes_max = self.welcome.frames.frameBytesMax
 
     def close(self):
-        self.input.close()
         self.socket.close()
+
+    def has_input(self):
+        """True if a frame has begun to arrive, or if the connection has ended."""
+        if self.verified or self.input:
+            return True
+        waiting = select.poll()
+        waiting.register(self.socket, select.POLLIN)
+        return bool(waiting.poll(0))
 
     def send(self, table, **fields):
         """Sends a message, and returns its payload."""
@@ -120,7 +153,9 @@ class Link:
         require(crc == crc32c(header[4:] + payload), "a frame has a wrong checksum")
         require(kind in TABLES or kind >= 128, f"expected a frame for clients, found kind {kind}")
         if kind == KINDS["Bye"]:
-            raise ConnectionError("the member says: " + decode("Bye", payload).text.decode(errors="replace"))
+            bye = decode("Bye", payload)
+            error = Refused if bye.code in LASTING_BYE_CODES else ConnectionError
+            raise error("the member says: " + bye.text.decode(errors="replace"))
         return TABLES.get(kind), payload
 
     def _expect(self, expected):
@@ -143,6 +178,10 @@ class Link:
         return data
 
     def _read_socket(self, size):
-        data = self.input.read(size)
-        require(len(data) == size, "the member closed the connection")
+        while len(self.input) < size:
+            received = self.socket.recv(64 * 1024)
+            require(received, "the member closed the connection")
+            self.input += received
+        data = bytes(self.input[:size])
+        del self.input[:size]
         return data

@@ -1,86 +1,106 @@
-"""A live copy of a cluster's objects. See "Clients" in docs/reference/wire-clients.md.
+"""The copy that one connection brings. See "Clients" in docs/reference/wire-clients.md."""
 
-    with Client(("127.0.0.1", 7901), "hello", secret, [Counter]) as client:
-        client.update(Counter, b"hits", "increment", 3)
-        print(client.read(Counter, b"hits"))
-"""
-
-import logging
 import time
 from contextlib import suppress
 from itertools import count, pairwise
 
-from crdts import ENCODING_VERSION, Reader, varint
-from link import Link, decode, encode, require
-from merkle import MerkleTree, first_u64, type_id
+from .crdts import Crdt
+from .link import Link, decode, encode, require
+from .merkle import MerkleTree, first_u64, type_id
+from .values import ENCODING_VERSION, DecodeError, Reader, to_bytes
 
 APPLY, REMOVE, EXPIRE, PERSIST = range(4)  # the actions of client_write
+OK, REJECTED = 0, 2  # outcomes of rpc_reply
 CHILDREN, LIST = 0, 2  # the queries of merkle_request
 CALL_TIMEOUT_NS = 5 * 10**9
-SILENT_WAIT_SECONDS = 3
+PATIENCE_SECONDS_MIN, PATIENCE_SECONDS_MAX = 3, 60
+CATCH_UP_SECONDS_MAX = 0.1
+WRITE_OVERHEAD_BYTES = 256  # more than a write's frame has besides the key and the operation
 LISTED_MAX = 32  # For a subtree with more objects, another step down is cheaper than a list.
 
 
 class Rejected(Exception):
-    """The member has refused a write, and has changed nothing."""
+    """A write was refused and has changed nothing, or an object has a type that the copy or the member lacks."""
 
 
 def split(column, ends):
     return [bytes(column[start:end]) for start, end in pairwise([0, *ends])]
 
 
-class Client:
-    """The copy changes only during calls. Call poll() while idle: a member drops a client that is silent for 5 s.
+class Session:
+    """The copy changes only during calls. After any error but Rejected, the session can only be closed."""
 
-    After an OSError, close the client and make a new one. If a write has raised it, the write's outcome is unknown.
-    """
-
-    def __init__(self, address, cluster, secret, types, tree_only=False):
-        """Connects, and waits until the copy is complete."""
-        self.types = {type_id(crdt): crdt for crdt in types}
-        self.objects = {}  # by name: the key and the decoded state
+    def __init__(self, address, cluster, secret, types, tree_only=False, patience=PATIENCE_SECONDS_MIN):
+        """Connects, and waits until the copy is complete. The first object must arrive within `patience` seconds."""
+        self.types = {}
+        for crdt in types:
+            if not isinstance(crdt, Crdt) or self.types.setdefault(type_id(crdt), crdt) != crdt:
+                raise TypeError(f"expected types such as Counter() or Set(str), each in one form, found {crdt!r}")
+        self.objects = {}  # by name: the type, the key and the decoded state
         self.tree = MerkleTree(cluster, secret, tree_only)
-        self.time_us = 0  # the cluster time of the last frame
+        self.clock = 0, time.monotonic()  # a cluster time, and the moment at which it was read
         self.is_complete = False
         self.partial_state = b""  # the beginning of a state that continues in the next frame
         self.overtaken = None  # during a repair: the names of the objects that have arrived since it began
         self.frames, self.calls = count(1), count(1)
         self.link = Link(address, cluster, secret, self.types)
-        self.link.send("ClientSubscribe", wholeStates=True)
-        warn_at = time.monotonic() + SILENT_WAIT_SECONDS
-        while not self.is_complete:
-            if not self.objects and time.monotonic() > warn_at:
-                logging.getLogger(__name__).warning("waiting for objects: a node sends none while it is loading")
-                warn_at = float("inf")
-            self.poll()
+        try:
+            self._load(patience)
+        except BaseException:
+            self.close()
+            raise
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
+        self.close()
+
+    def close(self):
         with suppress(OSError):
             self.link.send("Bye", text="the client stops")
         self.link.close()
 
+    def member_types(self):
+        """Returns the names of the member's types."""
+        welcome = self.link.welcome
+        return [name.decode(errors="replace") for name in split(welcome.typeNames, [each.nameEnd for each in welcome.types])]
+
+    def cluster_time_us(self):
+        """Never goes back. It runs slightly slow between frames, so that it cannot drift ahead of the member's."""
+        time_us, read_at = self.clock
+        return time_us + int((time.monotonic() - read_at) * 999_000)
+
     def read(self, crdt, key):
-        """Returns the value of an object, or None if the object is absent, empty or expired."""
-        _, state = self.objects.get(self.tree.name(type_id(crdt), key), (None, None))
-        return state.value if state and state.deadline_ms > self.time_us // 1000 else None
+        _, _, state = self.objects.get(self.tree.name(self._shared_id(crdt), to_bytes(key)), (None, None, None))
+        return state.value if state and state.deadline_us > self.cluster_time_us() else crdt.empty
+
+    def values(self):
+        now = self.cluster_time_us()
+        return {(crdt, key): state.value for crdt, key, state in self.objects.values() if state.deadline_us > now}
 
     def update(self, crdt, key, operation, *arguments):
-        """Asks the member to apply one of `crdt.operations`, as write() does."""
-        alternative, *encoders = crdt.operations[operation]
-        encoded = [encoder(argument) for encoder, argument in zip(encoders, arguments, strict=True)]
-        self.write(crdt, key, APPLY, ENCODING_VERSION + varint(alternative) + b"".join(encoded))
+        self.write(crdt, key, APPLY, crdt.operation(operation, *arguments))
 
     def write(self, crdt, key, action, operation=b"", lifetime_us=0):
-        """Returns once the member and this copy have the change. Raises Rejected if the member refuses it."""
-        if type_id(crdt) not in self.link.welcome.typeIds:
-            raise Rejected(f"expected a type that the node has, found {crdt.name.decode()}")
-        reply = self._call("phoenix.write", "ClientWrite", type=type_id(crdt), key=key, action=action,
+        """Returns once the member and this copy have the change. Raises Rejected if it is refused."""
+        key, limits = to_bytes(key), self.link.welcome.frames
+        # The member would answer these by closing the link, which leaves the outcome unknown.
+        for what, found, most in (("bytes in a key", len(key), limits.keyBytesMax),
+                                  ("bytes", len(key) + len(operation), limits.frameBytesMax - WRITE_OVERHEAD_BYTES),
+                                  ("microseconds", lifetime_us, 2**62)):
+            if not 0 <= found <= most:
+                raise Rejected(f"expected 0 to {most} {what}, found {found}")
+        reply = self._call("phoenix.write", "ClientWrite", type=self._shared_id(crdt), key=key, action=action,
                            operation=operation, lifetimeUs=lifetime_us)
-        if reply.outcome >= 2:
-            raise Rejected(reply.reason.decode(errors="replace"))
+        if reply.outcome != OK:
+            raise (Rejected if reply.outcome == REJECTED else ConnectionError)(reply.reason.decode(errors="replace"))
+
+    def catch_up(self):
+        """Handles the frames that have arrived. The time is limited, since a busy member may send them without end."""
+        deadline = time.monotonic() + CATCH_UP_SECONDS_MAX
+        while self.link.has_input() and time.monotonic() < deadline:
+            self.poll()
 
     def poll(self):
         """Waits for a frame, normally at most a second, and handles it. Returns its table's name and its payload."""
@@ -110,14 +130,42 @@ class Client:
 
     def store(self, name, type_id=0, key=b"", data=b""):
         """Replaces an object of the copy by an encoded state. Without a state, erases the object."""
-        require(data[:1] in (b"", ENCODING_VERSION), f"expected a state in encoding 1, found {data[:1].hex()}")
-        state = self.types[type_id](Reader(data[1:])) if data else None
+        state = self._decode(self.types[type_id], key, data) if data else None
         content = state.content if state else None
         self.tree.update(name, content)
         if content:
-            self.objects[name] = key, state
+            self.objects[name] = self.types[type_id], key, state
         else:
             self.objects.pop(name, None)
+
+    def _load(self, patience):
+        self.link.send("ClientSubscribe", wholeStates=True)
+        deadline = time.monotonic() + patience
+        while not self.is_complete:
+            if not (self.objects or self.partial_state) and time.monotonic() > deadline:
+                raise TimeoutError("the node sends no objects while it is loading: start its peers")
+            self.poll()
+
+    def _shared_id(self, crdt):
+        """Returns the id of a type. Objects of a type that either side lacks would look empty, so that is an error."""
+        found = type_id(crdt)
+        if found not in self.link.welcome.typeIds:
+            raise Rejected(f"expected a type and version that the node has ({', '.join(self.member_types())}), "
+                           f"found {crdt} in version {crdt.version}")
+        if self.types.get(found) != crdt:
+            raise Rejected(f"expected one of the types with which the client was made, found another {crdt}")
+        return found
+
+    @staticmethod
+    def _decode(crdt, key, data):
+        reader = Reader(data)
+        try:
+            reader.require(reader.take(1) == ENCODING_VERSION, "the encoding 1")
+            state = crdt.decode(reader)
+            reader.require(reader.tell() == len(data), "the end of the state")
+            return state
+        except DecodeError as error:
+            raise DecodeError(f"{crdt} {key!r}: {error}: check that the nodes have the same type under this name") from None
 
     def _call(self, method, table, timeout_ns=CALL_TIMEOUT_NS, **fields):
         """Returns the rpc_reply. Only one call is open at a time, so the next reply is the right one."""
@@ -132,7 +180,8 @@ class Client:
                 return decode(table, payload)
 
     def _apply(self, message):
-        self.time_us = message.timeUs
+        if message.timeUs > self.cluster_time_us():
+            self.clock = message.timeUs, time.monotonic()
         self.is_complete |= message.isComplete
         states = split(message.states, [entry.stateEnd for entry in message.entries])
         if states:
@@ -148,7 +197,7 @@ class Client:
 
     def _query(self, method, request_table, reply_table, **fields):
         reply = self._call(method, request_table, timeout_ns=0, **fields)
-        require(reply.outcome == 0, f"the member has refused {method}: {reply.reason.decode(errors='replace')}")
+        require(reply.outcome == OK, f"the member has refused {method}: {reply.reason.decode(errors='replace')}")
         return decode(reply_table, bytes(reply.body))
 
     def _ask(self, query, bits, prefix, **fields):
