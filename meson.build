@@ -105,8 +105,8 @@ if has_cli11
   meson.override_dependency('phoenix_sim_runner', phoenix_sim_runner_dep)
 endif
 if has_programs
-  subdir('examples')
   subdir('tools')
+  subdir('examples')
 endif
 foreach option, folder : {'tests': 'tests', 'benchmarks': 'tests/bench'}
   if get_option(option) and not meson.is_subproject()
@@ -141,3 +141,6 @@ pkgconfig.generate(phoenix_crdt, description: 'Phoenix: replicated data types')
 pkgconfig.generate(name: 'phoenix_replication', version: meson.project_version(),
   libraries: [replication_parts, phoenix_node, phoenix_tls, phoenix_codec, phoenix_crdt, '-Wl,--gc-sections'],
   description: 'Phoenix: nodes that replicate typed state')
+if has_programs
+  pkgconfig.generate(bench_library, requires: 'phoenix_replication', description: 'Phoenix: benchmarks of your own types')
+endif

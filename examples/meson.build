@@ -6,7 +6,8 @@ foreach source : fs.read('sources.txt').strip().split('\n')
   is_gateway = source == 'embed/gateway.cpp'
   if httplib.found() or not is_gateway
     example_programs += {fs.stem(source): executable(fs.stem(source), source,
-      dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio, is_gateway ? httplib : []])}
+      dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio, is_gateway ? httplib : [],
+        source == 'own-types/bench-mine.cpp' ? phoenix_bench_dep : []])}
   endif
 endforeach
 subdir('python')

@@ -66,7 +66,8 @@ def resolve(path, kind, name, known):
     """Returns the project's file that an include names; None for a header of another project."""
     if name.startswith("phoenix/"):
         library = name.split("/")[1]
-        return f"{library if library in tree.FLOORS else 'common'}/include/{name}"
+        folder = library if library in tree.FLOORS else "tools/bench" if library == "bench" else "common"
+        return f"{folder}/include/{name}"
     if kind == "<":
         return f"tools/{name}" if f"tools/{name}" in known else None
     here = path.split("/")[0]

@@ -1,25 +1,26 @@
-#include "options.hpp"
+#include <bench/options.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <bench/runner/server_group.hpp>
 #include <bench/workloads/workload.hpp>
-#include <resp/client/login_flags.hpp>
 #include <resp/config/command_line.hpp>
-#include <resp/config/link_flags.hpp>
 #include <resp/config/number_options.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <limits>
 #include <set>
 #include <stdexcept>
+#include <system_error>
 
 #include <CLI/CLI.hpp>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -36,6 +37,7 @@ struct given_options {
     double p99_us = 1000;
     std::chrono::microseconds busy_poll{0};
     std::string frame_authentication = "preferred";
+    net::tls_files node_files = {.identities = std::vector<net::tls_files::identity>(1)};
     bool is_server = false;
     bool is_sweep = false;
 };
@@ -57,22 +59,25 @@ struct time_with_unit {
     }
 };
 
-std::string workload_help() {
-    std::string text = "What to measure (default: ping, or cluster for several servers):";
-    for (const auto& each : all_workloads) {
+std::string workload_help(const program& self) {
+    std::string text = fmt::format("What to measure (default: {}, or cluster for several servers):",
+                                   self.workloads.front()->name);
+    for (const workload* const each : self.workloads) {
         text.append("\n  ").append(each->name).append(": ").append(each->summary);
     }
     return text;
 }
 
-void add_options(CLI::App& app, given_options& given, command& made) {
+void add_options(CLI::App& app, const program& self, given_options& given, command& made) {
     app.set_version_flag("--version", "phoenix-bench " PHOENIX_VERSION_STRING);
     app.add_flag("-s,--server", given.is_server, "Wait for clients, and take part in their tests");
     app.add_option("-c,--client", given.host,
                    "Run a test against the server on this host, or against a cluster of servers")
         ->type_name("HOST[:PORT],...");
-    app.add_option("workload", made.wanted.workload, workload_help())->type_name("");
-    resp::bind_number(app, "-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
+    app.add_option("workload", made.wanted.workload, workload_help(self))->type_name("");
+    resp::bind_number(app, "-p,--port", given.port,
+                      self.has("resp") ? "Port of the server (default: 7801, or 6379 for resp)"
+                                       : "Port of the server (default: 7801)");
     app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
     resp::bind_number(
         app, "-t,--time", given.seconds,
@@ -101,8 +106,10 @@ void add_options(CLI::App& app, given_options& given, command& made) {
                    "With a rate: whether messages are due at random times (Poisson), or evenly spaced "
                    "(default: random, or even for stream)")
         ->check(CLI::IsMember({"random", "even"}));
-    app.add_flag("-R,--reverse", made.wanted.is_reverse,
-                 "The server sends, and the client receives (stream)");
+    if (self.has("stream")) {
+        app.add_flag("-R,--reverse", made.wanted.is_reverse,
+                     "The server sends, and the client receives (stream)");
+    }
     resp::bind_number(app, "-n,--objects", made.wanted.objects,
                       "Number of objects (join, converge, repair), or of different keys (resp)")
         ->capture_default_str();
@@ -152,6 +159,30 @@ void add_link_options(CLI::App& app, given_options& given, command& made) {
                    "How the link between the nodes is compressed: auto, none, zlib, lz4, snappy or zstd")
         ->excludes("--server")
         ->capture_default_str();
+    net::tls_files& files = given.node_files;
+    CLI::Option* const certificate =
+        app.add_option("--node-certificate", files.identities[0].certificates,
+                       "A PEM file with the certificate of this side's node, for TLS");
+    certificate->needs(
+        app.add_option("--node-key", files.identities[0].key, "A PEM file with the key of that certificate")
+            ->needs(certificate));
+    certificate->needs(app.add_option("--node-authorities", files.authorities,
+                                      "A PEM file with the authorities that certify nodes")
+                           ->needs(certificate));
+    app.add_option("--node-revocations", files.revocations, "A PEM file with their revocation lists")
+        ->needs(certificate);
+}
+
+net::tls_credentials read_node_credentials(const net::tls_files& files) {
+    if (files.identities[0].certificates.empty()) {
+        return {};
+    }
+    net::loop here({.log = {.level = net::log_level::off}});
+    try {
+        return here.run(net::read_credentials(files));
+    } catch (const std::system_error& error) {
+        throw std::runtime_error(std::string("the files for --node-certificate: ") + error.what());
+    }
 }
 
 void add_redis_options(CLI::App& app, command& made) {
@@ -167,7 +198,18 @@ void add_redis_options(CLI::App& app, command& made) {
         ->type_name("TEXT")
         ->allow_extra_args(false)
         ->group(group);
-    resp_client::add_login_flags(app, made.wanted.login, group);
+    // These flags have the names that redis-cli uses.
+    login_settings& login = made.wanted.login;
+    const auto add = [&](const char* name, std::string& value, const char* help) {
+        app.add_option(name, value, help)->take_last()->group(group);
+    };
+    add("--password-file", login.password_file,
+        "A file with the password for AUTH. By default, the variable REDISCLI_AUTH is used if it is set");
+    app.add_flag("--tls", login.uses_tls, "Connect with TLS")->group(group);
+    add("--cacert", login.authority_file, "With --tls: the authorities that certify the server");
+    add("--cert", login.certificate_file, "With --tls: this client's certificate");
+    add("--key", login.key_file, "With --tls: the private key of that certificate");
+    add("--sni", login.server_name, "With --tls: the name in the server's certificate; by default, its host");
 }
 
 void add_subcommands(CLI::App& app, command& made) {
@@ -224,8 +266,7 @@ void complete_sweep(command& made, const given_options& given, const workload& a
 }
 
 /// Completes the plan with the defaults of the workload.
-void complete(command& made, const given_options& given) {
-    const workload& about = find_workload(made.wanted.workload);
+void complete(command& made, const given_options& given, const workload& about) {
     made.wanted.bytes = given.bytes.value_or(about.default_bytes);
     made.wanted.seconds = given.seconds.value_or(made.wanted.seconds);
     made.wanted.omit = given.omit.value_or(about.default_omit_s);
@@ -258,19 +299,23 @@ void complete(command& made, const given_options& given) {
 
 } // namespace
 
-parsed_command parse_command(int argc, char** argv) {
-    CLI::App app("phoenix-bench: measures throughput and latency between machines.\n"
-                 "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST\n"
-                 "For latency against throughput: phoenix-bench -c HOST --sweep --report lan.html\n"
-                 "For a cluster: phoenix-bench -s on A, B and C, and phoenix-bench -c A,B,C anywhere");
+parsed_command parse_command(const program& self, int argc, char** argv) {
+    CLI::App app(fmt::format("{0}: measures throughput and latency between machines.\n"
+                             "On one machine: {0} -s. On the other: {0} -c HOST\n"
+                             "For latency against throughput: {0} -c HOST --sweep --report lan.html\n"
+                             "For a cluster: {0} -s on A, B and C, and {0} -c A,B,C anywhere",
+                             program_invocation_short_name));
     command made;
+    made.wanted.workload = self.workloads.front()->name;
+    made.wanted.type = &self.type;
     given_options given;
-    add_options(app, given, made);
+    add_options(app, self, given, made);
     add_sweep_options(app, given);
     add_loop_options(app, given, made);
     add_link_options(app, given, made);
-    resp::link_flags certificate(app, "--node", "the certificate of this side's node");
-    add_redis_options(app, made);
+    if (self.has("resp")) {
+        add_redis_options(app, made);
+    }
     add_subcommands(app, made);
     try {
         resp::parse_command_line(app, argc, argv);
@@ -291,7 +336,7 @@ parsed_command parse_command(int argc, char** argv) {
     if (given.is_server && app.count("workload") > 0) {
         throw std::runtime_error(
             fmt::format("-s: expected no workload, since each client chooses one, found '{}'",
-                        find_workload(made.wanted.workload).name));
+                        self.find(made.wanted.workload).name));
     }
     if (given.is_server && given.port == std::numeric_limits<std::uint16_t>::max()) {
         throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");
@@ -308,11 +353,11 @@ parsed_command parse_command(int argc, char** argv) {
     if (app.count("--parallel") == 0) {
         made.wanted.parallel = made.wanted.servers;
     }
-    made.wanted.credentials = certificate.read(/*has_secret=*/true, "").credentials;
+    made.wanted.credentials = read_node_credentials(given.node_files);
     made.wanted.links.uses_tls = !given.is_server && !made.wanted.credentials.identities.empty();
     made.wanted.links.authenticates_frames = given.frame_authentication != "off";
-    complete(made, given);
+    complete(made, given, self.find(made.wanted.workload));
     return {made, std::nullopt};
 }
 
-} // namespace bench
+} // namespace phoenix::bench

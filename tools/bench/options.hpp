@@ -1,17 +1,18 @@
-// The command line of phoenix-bench.
+// The command line of a benchmark program.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <bench/runner/plan.hpp>
+#include <bench/runner/program.hpp>
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 enum class action : std::uint8_t {
     serve,   ///< -s
@@ -44,6 +45,6 @@ struct parsed_command {
 
 /// Parses the command line, and prints the help or a syntax error if needed. Throws std::runtime_error for values that
 /// are out of range or conflict with each other.
-[[nodiscard]] parsed_command parse_command(int argc, char** argv);
+[[nodiscard]] parsed_command parse_command(const program& self, int argc, char** argv);
 
-} // namespace bench
+} // namespace phoenix::bench

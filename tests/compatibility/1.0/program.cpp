@@ -1,5 +1,6 @@
 // A user's program, written for Phoenix 1.0. Every later 1.x release must compile it unchanged.
 // With boost_asio.cpp, it includes every supported header. lint/package only compiles it, and never runs it.
+#include <phoenix/bench/run.hpp>
 #include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>

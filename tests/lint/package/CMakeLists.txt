@@ -1,7 +1,7 @@
 # A user's project, which finds an installed Phoenix and includes every installed header.
 cmake_minimum_required(VERSION 3.25)
 project(phoenix_user LANGUAGES C CXX)
-find_package(phoenix 1.0 REQUIRED COMPONENTS net tls codec crdt sim_runner)
+find_package(phoenix 1.0 REQUIRED COMPONENTS net tls codec crdt sim_runner bench)
 add_executable(user "${USER_FOLDER}/user.cpp" "${USER_FOLDER}/boost_user.cpp")
 target_link_libraries(user PRIVATE phoenix::net phoenix::tls phoenix::codec phoenix::crdt phoenix::sim_runner)
 find_path(USER_ASIO asio.hpp REQUIRED)

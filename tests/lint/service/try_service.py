@@ -46,7 +46,9 @@ class Service(unittest.TestCase):
 
     def test_dependencies_leak_symbols(self):
         """The linker cannot merge Phoenix's copy of a library of headers with that of the service."""
-        symbols = run("nm", "--defined-only", "--extern-only", "--demangle", *self.prefix.rglob("libphoenix_*"))
+        # phoenix::bench contains Boost.JSON, and is no part of a service.
+        libraries = [path for path in self.prefix.rglob("libphoenix_*") if "phoenix_bench" not in path.name]
+        symbols = run("nm", "--defined-only", "--extern-only", "--demangle", *libraries)
         shared = re.findall(r"^.*(?<![\w:])(?:asio_|XXH|(?:asio|flatbuffers|fmt|CLI)::|boost::(?!phoenix_)).*$", symbols, re.MULTILINE)
         self.assertEqual(shared[:3], [], f"{len(shared)} symbols")
         self.assertTrue("phoenix_asio::" in symbols and "phoenix_fmt::" in symbols)

@@ -14,13 +14,14 @@
 #include <string>
 #include <vector>
 
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 
 BOOST_AUTO_TEST_SUITE(compare_test)
 
 namespace {
 
-using runs = std::vector<run>;
+using runs = std::vector<saved_run>;
 
 runs recorded_runs() {
     runs all;
@@ -32,7 +33,7 @@ runs recorded_runs() {
 
 /// Returns the given runs, with their results changed as if everything took `factor` times as long.
 runs slow_down(runs all, double factor) {
-    for (run& each : all) {
+    for (saved_run& each : all) {
         for (std::size_t index = 0; index < metrics.size(); ++index) {
             std::optional<double>& value = each.values[index];
             if (value) {
@@ -62,8 +63,8 @@ bool has(const comparison& found, verdict wanted) {
 }
 
 /// Returns a run whose only result is this median latency.
-run run_with(double p50) {
-    run made{"a.json, run 1", "", {{"workload", "ping"}, {"bytes", "64"}}, {}};
+saved_run run_with(double p50) {
+    saved_run made{"a.json, run 1", "", {{"workload", "ping"}, {"bytes", "64"}}, {}};
     made.values[2] = p50;
     return made;
 }
@@ -163,7 +164,7 @@ BOOST_AUTO_TEST_CASE(a_metric_that_one_run_lacks_is_left_out) {
     const runs b = parse_runs(document + document_with("p99", "max"), "b.json");
     BOOST_TEST(compare(a, a).differences.size() == 5);
     BOOST_TEST(compare(a, b).differences.size() == 4);
-    const runs nothing{run{"a.json, run 1", "", {}, {}}};
+    const runs nothing{saved_run{"a.json, run 1", "", {}, {}}};
     BOOST_TEST(error_of([&] { (void)compare(nothing, nothing); }) ==
                "cannot compare these runs: no metric has a positive value in all of them");
 }

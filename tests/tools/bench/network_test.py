@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """phoenix-bench measures correctly over a network, and its server survives clients that fail.
 
-  network_test.py PHOENIX_BENCH [--rivals [--rounds N] | --limits]
+  network_test.py PHOENIX_BENCH [--own PROGRAM | --rivals [--rounds N] | --limits]
 
 The client and the server run in two network namespaces, connected by a virtual Ethernet link of 1 Gbit/s. Each
 scene (a function below) checks something that a user relies on. With --rivals, the test instead compares the results
@@ -373,6 +373,20 @@ def errors_are_clear(link):
         best_of(3, error_is_clear, link, *case)
 
 
+def own_type_stays_within_the_link(program):
+    """A user's benchmark overloads a slow link, and writes its report."""
+    with Link(program) as link:
+        link.limit(*SLOW)
+        link.serve()
+        result = link.measure("-l", "1K", "-P", 64, "-t", 0.5, "-O", 0.1, "--json", "--report", "own.html")
+        totals, carried = result["totals"], link.sent_bytes("server")
+        expect_timely(totals["messages"] > 0, f"expected some writes, found {totals}")
+        expect_timely(totals["bits_per_s"] <= SLOW[0], f"expected at most the speed of the link, found {totals}")
+        expect(totals["messages"] * 1024 <= carried, f"expected at most {carried:,} bytes, found {totals}")
+        expect("offer" in Path(link.folder.name, "own.html").read_text(), "expected the report to name the type")
+        say(f"{result['options']['type']}: {totals['bits_per_s'] / 1e6:.1f} of {SLOW[0] / 1e6:.0f} Mbit/s")
+
+
 def check_all(program):
     with Link(program) as link, Link(program) as unplugged:
         unplugged.serve()
@@ -483,6 +497,7 @@ def compare_rivals(program, rounds):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, metavar="PHOENIX_BENCH", help="the program phoenix-bench")
+    parser.add_argument("--own", type=Path, metavar="PROGRAM", help="also check the example bench-mine")
     parser.add_argument("--rivals", action="store_true", help="compare with iperf3 and sockperf")
     parser.add_argument("--limits", action="store_true", help="check all workloads against the bytes on the link")
     parser.add_argument("--rounds", type=int, default=7, metavar="N", help="rounds of each comparison (default: 7)")
@@ -497,6 +512,8 @@ def main():
             check_limits(given.program.resolve())
         else:
             check_all(given.program.resolve())
+            if given.own:
+                best_of(3, own_type_stays_within_the_link, given.own.resolve())
     except Failed as failure:
         sys.exit(f"FAILED: {failure}\n(after {time.monotonic() - begun:.1f} s)")
     say(f"passed in {time.monotonic() - begun:.1f} s")

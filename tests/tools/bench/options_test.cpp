@@ -1,4 +1,5 @@
 #include <bench/options.hpp>
+#include <bench/program/workloads.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -8,7 +9,8 @@
 #include <vector>
 
 using namespace std::chrono_literals;
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 
 BOOST_AUTO_TEST_SUITE(options_test)
 
@@ -20,7 +22,8 @@ command parse(std::vector<std::string> words) {
     for (std::string& each : words) {
         arguments.push_back(each.data());
     }
-    const parsed_command parsed = parse_command(static_cast<int>(arguments.size()), arguments.data());
+    const parsed_command parsed =
+        parse_command(phoenix_bench(), static_cast<int>(arguments.size()), arguments.data());
     BOOST_TEST_REQUIRE(!parsed.exit_code.has_value());
     return parsed.wanted;
 }

@@ -13,7 +13,8 @@
 #include <vector>
 
 using namespace std::chrono_literals;
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 
 BOOST_AUTO_TEST_SUITE(plan_test)
 

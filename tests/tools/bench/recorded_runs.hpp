@@ -3,7 +3,7 @@
 
 #include <array>
 
-namespace bench::testing {
+namespace phoenix::bench::testing {
 
 struct recorded_ping {
     double messages_per_s;
@@ -96,4 +96,4 @@ inline constexpr std::array recorded_pings{
     recorded_ping{17679, 18.431, 1376.3, 10.135, 9.6921},
 };
 
-} // namespace bench::testing
+} // namespace phoenix::bench::testing

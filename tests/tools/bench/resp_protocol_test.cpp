@@ -1,6 +1,6 @@
 // Tests of the code that encodes requests for Redis-compatible servers and parses the servers' replies.
-#include <bench/workloads/resp_requests.hpp>
-#include <bench/workloads/resp_server.hpp>
+#include <bench/program/resp_requests.hpp>
+#include <bench/program/resp_server.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 BOOST_AUTO_TEST_SUITE(resp_protocol)
 
@@ -237,4 +237,4 @@ BOOST_AUTO_TEST_CASE(info_describes_the_server) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -5,6 +5,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
+#include <bench/program/workloads.hpp>
 #include <bench/runner/client.hpp>
 #include <resp/protocol/protocol.hpp>
 
@@ -21,7 +22,7 @@
 #include <string_view>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 BOOST_AUTO_TEST_SUITE(resp_test)
 
@@ -133,7 +134,8 @@ result run(small_server& state, plan wanted) {
     const auto handler = [&state](net::stream peer) {
         return talk(std::move(peer), &state);
     };
-    test_order order{find_workload("resp"), std::move(wanted), door.local_endpoint().to_string(), 0.01};
+    test_order order{phoenix_bench().find("resp"), std::move(wanted), door.local_endpoint().to_string(),
+                     0.01};
     auto done = here.run(net::when_all(run_and_close(&order, &door), net::serve(door, handler)));
     return std::move(std::get<0>(done));
 }
@@ -235,4 +237,4 @@ BOOST_AUTO_TEST_CASE(the_password_comes_from_the_environment) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace bench
+} // namespace phoenix::bench

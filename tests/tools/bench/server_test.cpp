@@ -6,6 +6,7 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include <bench/program/workloads.hpp>
 #include <bench/runner/control.hpp>
 #include <bench/runner/server.hpp>
 
@@ -23,7 +24,8 @@
 #include <variant>
 #include <vector>
 
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 namespace json = boost::json;
 
 BOOST_AUTO_TEST_SUITE(server_test)
@@ -34,7 +36,7 @@ using texts = std::vector<std::string>;
 
 net::task<> serve(net::listener* door, std::ostream* log) {
     net::loop& here = co_await net::this_loop();
-    test_server tests(here, door->local_endpoint(), *log, "this machine");
+    test_server tests(here, phoenix_bench(), door->local_endpoint(), *log);
     const auto talk = std::bind_front(&test_server::talk, &tests);
     co_await net::serve(*door, talk);
 }

@@ -1,4 +1,5 @@
 // Tests of whole runs between simulated machines, where the true latencies are known.
+#include <phoenix/bench/run.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
@@ -6,6 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
+#include <bench/program/workloads.hpp>
 #include <bench/runner/client.hpp>
 #include <bench/runner/control.hpp>
 #include <bench/runner/server.hpp>
@@ -26,7 +28,8 @@
 #include <utility>
 
 using namespace std::chrono_literals;
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 namespace sim = phoenix::net::sim;
 
 BOOST_AUTO_TEST_SUITE(simulated_test)
@@ -50,9 +53,15 @@ sim::plan exact_network() {
 struct relay {
     net::endpoint server;
     bool is_stalled = false;
+    bool forwards_nodes = true;
+    /// A connection stalls for good at the first piece of data that is larger.
+    std::size_t bytes_max = SIZE_MAX;
     std::size_t connections = 0;
 
-    net::task<> run(sim::node* self) { co_await net::when_all(listen(self, port), listen(self, port + 1)); }
+    net::task<> run(sim::node* self) {
+        const std::uint16_t second = port + (forwards_nodes ? 1 : 2);
+        co_await net::when_all(listen(self, port), listen(self, second));
+    }
 
     net::task<> listen(sim::node* self, std::uint16_t number) {
         net::listener door(self->here(), self->address().with_port(number));
@@ -72,7 +81,7 @@ struct relay {
             if (data.empty()) {
                 co_return;
             }
-            while (can_stall && is_stalled) {
+            while (can_stall && (is_stalled || data.size() > bytes_max)) {
                 co_await net::sleep_for(10ms);
             }
             co_await to->write(data);
@@ -83,9 +92,10 @@ struct relay {
 /// A server and a client on two machines.
 class lab {
 public:
-    explicit lab(const sim::plan& options = exact_network(), std::uint64_t servers = 1)
-        : all_(1, options),
-          server_(all_.add_node([this](sim::node& self) { return serve(&self, &log_, "another machine"); })),
+    explicit lab(const sim::plan& options = exact_network(), std::uint64_t servers = 1,
+                 const program& served = phoenix_bench())
+        : served_(served), all_(1, options),
+          server_(all_.add_node([this](sim::node& self) { return serve(&self, &log_, &served_); })),
           client_(all_.add_node()), addresses_(server_.address().with_port(port).to_string()) {
         for (; servers > 1; --servers) {
             add_server();
@@ -94,17 +104,22 @@ public:
 
     /// Adds a server on a further machine, for the workload `cluster`.
     sim::node& add_server() {
-        sim::node& added =
-            all_.add_node([this](sim::node& self) { return serve(&self, &log_, "a further machine"); });
+        sim::node& added = all_.add_node([this](sim::node& self) { return serve(&self, &log_, &served_); });
         addresses_.append(",").append(added.address().with_port(port).to_string());
         return added;
     }
 
-    /// Puts a relay in front of the first server, and stalls it during a period of the world's time.
-    void stall(net::nanoseconds from, net::nanoseconds until = 1h) {
+    /// Puts a relay in front of the first server.
+    relay& add_relay() {
         relay_.server = server_.address();
         const sim::node& added = all_.add_node([this](sim::node& self) { return relay_.run(&self); });
         addresses_.replace(0, addresses_.find(','), added.address().with_port(port).to_string());
+        return relay_;
+    }
+
+    /// Adds a relay, and stalls it during a period of the world's time.
+    void stall(net::nanoseconds from, net::nanoseconds until = 1h) {
+        add_relay();
         all_.after(from, [this] { relay_.is_stalled = true; });
         all_.after(until, [this] { relay_.is_stalled = false; });
     }
@@ -119,7 +134,7 @@ public:
     void start(plan wanted) {
         done_.reset();
         failure_.clear();
-        order_.emplace(find_workload(wanted.workload), std::move(wanted), addresses_, 1);
+        order_.emplace(phoenix_bench().find(wanted.workload), std::move(wanted), addresses_, 1);
         client_.here().spawn(run(&*order_, &nobody_, &done_, &failure_));
     }
 
@@ -136,7 +151,7 @@ public:
     }
 
     [[nodiscard]] const sweep& measure_sweep(plan first, net::nanoseconds p99_limit) {
-        order_.emplace(find_workload(first.workload), std::move(first), addresses_, 1);
+        order_.emplace(phoenix_bench().find(first.workload), std::move(first), addresses_, 1);
         bool is_done = false;
         const auto run_all = [](test_order* order, sweep* steps, observer* seen, bool* done) -> net::task<> {
             co_await run_sweep(order, steps, seen);
@@ -154,9 +169,9 @@ public:
     }
 
 private:
-    static net::task<> serve(sim::node* self, std::ostream* log, std::string boot) {
+    static net::task<> serve(sim::node* self, std::ostream* log, const program* served) {
         net::listener door(self->here(), self->address().with_port(port));
-        test_server tests(self->here(), door.local_endpoint(), *log, std::move(boot));
+        test_server tests(self->here(), *served, door.local_endpoint(), *log);
         const auto talk = std::bind_front(&test_server::talk, &tests);
         co_await net::serve(door, talk);
     }
@@ -172,6 +187,7 @@ private:
     }
 
     // Declared before `all_`, because tasks use these members until the world is destroyed.
+    const program& served_;
     std::ostringstream log_;
     observer nobody_;
     std::optional<test_order> order_;
@@ -189,6 +205,7 @@ private:
 plan test_of(std::string workload, double rate = 0) {
     plan wanted;
     wanted.workload = std::move(workload);
+    wanted.type = &phoenix_bench().type;
     wanted.seconds = 2;
     wanted.rate = rate;
     wanted.has_even_arrivals = true; // so that the number of messages is known
@@ -208,6 +225,29 @@ sim::plan slow_network() {
     sim::plan options = exact_network();
     options.bytes_per_second = 1'000'000;
     return options;
+}
+
+/// A user's program whose write to a counter adds 1 until it has been made `Changes` times, and then does nothing.
+template <std::uint64_t Changes = UINT64_MAX>
+const program& counting_program() {
+    static const bench::detail::erased_type type = bench::detail::erase_type<replication::counter>(
+        [](auto& hits, const next_write& next) {
+            if (next.number < Changes) {
+                hits.update([](auto counter) { counter.increment(); });
+            }
+        },
+        nullptr);
+    static const program self{type, phoenix_bench().workloads};
+    return self;
+}
+
+/// A short test of a user's type.
+plan own_test(const program& user, plan wanted) {
+    wanted.type = &user.type;
+    wanted.seconds = 0.05;
+    wanted.omit = 0;
+    wanted.objects = 100;
+    return wanted;
 }
 
 double in_us(std::uint64_t ns) {
@@ -296,7 +336,7 @@ BOOST_AUTO_TEST_CASE(bench_faster_than_cable) {
         wanted.omit = 0.5;
         wanted.bytes = 4096;
         wanted.objects = 1000;
-        wanted.parallel = find_workload(workload).receives_objects ? 1 : 8;
+        wanted.parallel = phoenix_bench().find(workload).receives_objects ? 1 : 8;
         const result seen = here.measure(wanted);
         const double ratio = seen.bits_per_s(seen.total) / 8 / cable_bytes_per_second;
         BOOST_TEST((ratio > 0 && ratio < 1.05), workload << " reports " << ratio << " times the cable");
@@ -630,12 +670,77 @@ BOOST_AUTO_TEST_CASE(after_a_cut_a_node_receives_only_what_has_changed) {
     BOOST_TEST(seen.total.messages() % 20 == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_round_that_never_ends_fails_the_test) {
-    lab here;
-    here.stall(100ms);
-    plan wanted = test_of("converge");
-    wanted.objects = 100;
-    BOOST_TEST(here.failure_of(wanted).starts_with("the objects of a round did not arrive"));
+BOOST_AUTO_TEST_CASE(bench_waits_for_blocked_port) {
+    for (const std::string workload : {"delta", "join", "converge", "repair"}) {
+        lab here;
+        here.add_relay().forwards_nodes = false;
+        plan wanted = test_of(workload);
+        wanted.objects = 100;
+        const std::string failure = here.failure_of(wanted);
+        BOOST_TEST(failure.starts_with("no progress for 15 s: no link to the server's node at"), failure);
+        BOOST_TEST(failure.find(":7802: check that no firewall") != std::string::npos, failure);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(frames_that_are_too_large_for_the_path_fail_a_test_without_end) {
+    for (const std::string workload : {"ping", "stream", "delta", "join", "converge"}) {
+        lab here;
+        here.add_relay().bytes_max = 1400;
+        plan wanted = test_of(workload);
+        wanted.seconds = 0;
+        wanted.bytes = 4000;
+        wanted.objects = 10;
+        const std::string failure = here.failure_of(wanted);
+        BOOST_TEST(failure.find("too large for the path") != std::string::npos, workload << ": " << failure);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(neither_a_low_rate_nor_a_slow_link_is_a_stall) {
+    plan rare = test_of("ping", 0.05);
+    rare.seconds = 25;
+    BOOST_TEST(lab().measure(rare).total.messages() == 1U);
+    sim::plan network = exact_network();
+    network.bytes_per_second = 50'000;
+    plan large = test_of("join");
+    large.omit = 0;
+    large.bytes = 1000;
+    large.objects = 1000;
+    BOOST_TEST(lab(network).measure(large).total.seconds() > 15.0);
+}
+
+BOOST_AUTO_TEST_CASE(a_type_without_payloads_is_measured) {
+    const program& user = counting_program();
+    for (const plan& wanted : {test_of("delta"), test_of("delta", 50'000), cluster_test(0),
+                               cluster_test(1000), test_of("join"), test_of("converge"), test_of("repair")}) {
+        BOOST_TEST_CONTEXT(wanted.workload << " at " << wanted.rate) {
+            const result seen = lab(exact_network(), wanted.servers, user).measure(own_test(user, wanted));
+            BOOST_TEST(seen.total.messages() > 0U);
+            BOOST_TEST(seen.missing == 0U);
+            BOOST_TEST(seen.to_json().at("options").at("type") == "counter");
+        }
+    }
+    const result seen = lab(exact_network(), 1, user).measure(own_test(user, test_of("delta", 200)));
+    BOOST_TEST(seen.latencies_ns.count() >= 10U);
+    BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) == 100, boost::test_tools::tolerance(0.5));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_fails_the_test) {
+    const auto fails = [](const program& user, const plan& wanted, const std::string& which) {
+        const std::string failure =
+            lab(exact_network(), wanted.servers, user).failure_of(own_test(user, wanted));
+        BOOST_TEST(failure.find("but write " + which) != std::string::npos,
+                   wanted.workload << ": " << failure);
+    };
+    fails(counting_program<0>(), test_of("join"), "0 to object 0 has changed nothing");
+    fails(counting_program<0>(), test_of("converge"), "0");
+    fails(counting_program<5>(), test_of("delta"), "5");
+    fails(counting_program<5>(), cluster_test(0), "5");
+}
+
+BOOST_AUTO_TEST_CASE(a_client_with_another_type_is_refused) {
+    const std::string failure = lab().failure_of(own_test(counting_program(), test_of("delta")));
+    BOOST_TEST(failure.find("expected a client with the type value<string> (") != std::string::npos, failure);
+    BOOST_TEST(failure.find("found counter (") != std::string::npos, failure);
 }
 
 BOOST_AUTO_TEST_CASE(lost_objects_are_repaired) {
@@ -654,7 +759,7 @@ BOOST_AUTO_TEST_CASE(a_second_client_is_told_that_the_server_is_busy) {
     here.all().run_for(1s);
     std::string reply;
     const auto ask = [](net::endpoint where, std::string* out) -> net::task<> {
-        test_order second{find_workload("ping"), plan(), where.to_string(), 1};
+        test_order second{phoenix_bench().find("ping"), plan(), where.to_string(), 1};
         observer nobody;
         try {
             const result unexpected = co_await run_test(&second, &nobody);

@@ -1,3 +1,4 @@
+#include <bench/program/workloads.hpp>
 #include <bench/report/terminal.hpp>
 #include <bench/workloads/workload.hpp>
 
@@ -7,7 +8,8 @@
 #include <string>
 #include <string_view>
 
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 
 BOOST_AUTO_TEST_SUITE(terminal_test)
 
@@ -17,7 +19,7 @@ constexpr std::string_view cleared = "\r\x1b[K";
 
 /// A test of 10 s that was ended after its first interval.
 result short_run() {
-    result made{.about = find_workload("ping"), .wanted = {}, .target = "host:7801", .started = ""};
+    result made{.about = phoenix_bench().find("ping"), .wanted = {}, .target = "host:7801", .started = ""};
     made.total.client.at_s = 1;
     made.total.client.messages = 1000;
     return made;

@@ -2,7 +2,8 @@
 
 #include <boost/test/unit_test.hpp>
 
-using namespace bench;
+using namespace phoenix;
+using namespace phoenix::bench;
 
 BOOST_AUTO_TEST_SUITE(text_test)
 

@@ -15,11 +15,12 @@
 #include <stdexcept>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
-void require_equal(const run& first, const setting& expected, const run& other, const setting& found) {
+void require_equal(const saved_run& first, const setting& expected, const saved_run& other,
+                   const setting& found) {
     if (found.second != expected.second) {
         throw std::runtime_error(
             fmt::format("cannot compare runs with different settings: {} is {} in {}, and {} in {}",
@@ -27,7 +28,7 @@ void require_equal(const run& first, const setting& expected, const run& other, 
     }
 }
 
-void require_same_settings(const run& first, const run& other) {
+void require_same_settings(const saved_run& first, const saved_run& other) {
     for (const setting& found : other.settings) {
         const auto expected = std::ranges::find(first.settings, found.first, &setting::first);
         // The runs may come from different program versions, so skip options that only one run has.
@@ -38,9 +39,9 @@ void require_same_settings(const run& first, const run& other) {
 }
 
 /// Returns an empty vector if any run lacks the metric. A zero counts as missing, since no ratio can be computed.
-std::vector<double> values_of(std::span<const run> runs, std::size_t index) {
+std::vector<double> values_of(std::span<const saved_run> runs, std::size_t index) {
     std::vector<double> values;
-    for (const run& each : runs) {
+    for (const saved_run& each : runs) {
         const std::optional<double>& value = each.values[index];
         if (!value || *value <= 0) {
             return {};
@@ -81,9 +82,9 @@ difference find_difference(const metric& what, const rank_test& test, std::vecto
 }
 
 /// True if every run in `earlier` started before every run in `later`. UTC times sort chronologically as text.
-bool start_before(std::span<const run> earlier, std::span<const run> later) {
-    return std::ranges::max(earlier, {}, &run::started).started <
-           std::ranges::min(later, {}, &run::started).started;
+bool start_before(std::span<const saved_run> earlier, std::span<const saved_run> later) {
+    return std::ranges::max(earlier, {}, &saved_run::started).started <
+           std::ranges::min(later, {}, &saved_run::started).started;
 }
 
 namespace json = boost::json;
@@ -110,19 +111,19 @@ std::optional<double> number_at(const json::object& document, const metric& what
 
 /// Adds the CPU times of both sides. In a stream, some work shifts between the sides depending on timing, so the sum
 /// varies less than either side's CPU time alone.
-void add_total_cpu(run& read) {
+void add_total_cpu(saved_run& read) {
     auto& [messages, bits, p50, p99, client, server, total] = read.values;
     if (client && server) {
         total = *client + *server;
     }
 }
 
-run read_run(const json::object& document, const std::string& source) {
+saved_run read_run(const json::object& document, const std::string& source) {
     if (document.contains("failure")) {
         throw std::runtime_error(
             fmt::format("{}: expected a run that has succeeded, found one that has lost messages", source));
     }
-    run read{source, to_string(document.at("started")), {}};
+    saved_run read{source, to_string(document.at("started")), {}};
     const std::string workload = to_string(document.at("workload"));
     const std::string loop = to_string(document.at("loop"));
     read.settings = {{"workload", workload}, {"loop", loop}};
@@ -145,16 +146,16 @@ run read_run(const json::object& document, const std::string& source) {
     return read;
 }
 
-std::vector<run> to_runs(std::span<const json::object> documents, const std::string& file) {
-    std::vector<run> runs;
+std::vector<saved_run> to_runs(std::span<const json::object> documents, const std::string& file) {
+    std::vector<saved_run> runs;
     for (const json::object& each : documents) {
         runs.push_back(read_run(each, fmt::format("{}, run {}", file, runs.size() + 1)));
     }
     return runs;
 }
 
-std::vector<run> read_files(std::span<const std::string> files) {
-    std::vector<run> runs;
+std::vector<saved_run> read_files(std::span<const std::string> files) {
+    std::vector<saved_run> runs;
     for (const std::string& name : files) {
         std::ranges::move(to_runs(read_documents(name), name), std::back_inserter(runs));
     }
@@ -264,12 +265,12 @@ void print_table(const comparison& found, std::ostream& out) {
 
 } // namespace
 
-comparison compare(std::span<const run> a, std::span<const run> b) {
+comparison compare(std::span<const saved_run> a, std::span<const saved_run> b) {
     if (a.empty() || b.empty()) {
         throw std::runtime_error("expected at least one run on each side");
     }
-    for (const std::span<const run> side : {a, b}) {
-        for (const run& each : side) {
+    for (const std::span<const saved_run> side : {a, b}) {
+        for (const saved_run& each : side) {
             require_same_settings(a.front(), each);
         }
     }
@@ -290,11 +291,12 @@ comparison compare(std::span<const run> a, std::span<const run> b) {
     return found;
 }
 
-std::vector<run> parse_runs(std::string_view text, const std::string& file) {
+std::vector<saved_run> parse_runs(std::string_view text, const std::string& file) {
     return to_runs(parse_documents(text, file), file);
 }
 
-void print_comparison(std::span<const run> a, std::span<const run> b, bool as_json, std::ostream& out) {
+void print_comparison(std::span<const saved_run> a, std::span<const saved_run> b, bool as_json,
+                      std::ostream& out) {
     const comparison found = compare(a, b);
     if (as_json) {
         out << to_json(found) << '\n';
@@ -315,9 +317,9 @@ void compare_files(std::span<const std::string> files, bool as_json, std::ostrea
         throw std::runtime_error(
             "expected files of both sides with 'vs' between them: compare A.json... vs B.json...");
     }
-    const std::vector<run> a = read_files(files.first(is_divided ? divider : 1));
-    const std::vector<run> b = read_files(files.subspan(is_divided ? divider + 1 : 1));
+    const std::vector<saved_run> a = read_files(files.first(is_divided ? divider : 1));
+    const std::vector<saved_run> b = read_files(files.subspan(is_divided ? divider + 1 : 1));
     print_comparison(a, b, as_json, out);
 }
 
-} // namespace bench
+} // namespace phoenix::bench

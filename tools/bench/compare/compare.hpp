@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 struct metric {
     /// Position in the JSON document of a run: {"totals": {"messages_per_s": 41203}}.
@@ -47,7 +47,7 @@ inline constexpr std::size_t metrics_per_run = 5;
 /// Name and value of an option.
 using setting = std::pair<std::string, std::string>;
 
-struct run {
+struct saved_run {
     /// The file name and the run's position in the file, for error messages.
     std::string source;
     /// Time of the start in UTC: "2026-12-22T17:30:00Z".
@@ -85,17 +85,18 @@ struct comparison {
 };
 
 /// Compares the metrics common to all runs. Throws std::runtime_error if no metric is common, or if settings differ.
-[[nodiscard]] comparison compare(std::span<const run> a, std::span<const run> b);
+[[nodiscard]] comparison compare(std::span<const saved_run> a, std::span<const saved_run> b);
 
 /// Reads the JSON documents of one or more runs. `file` is the name for error messages. Throws std::runtime_error if a
 /// document is invalid.
-[[nodiscard]] std::vector<run> parse_runs(std::string_view text, const std::string& file);
+[[nodiscard]] std::vector<saved_run> parse_runs(std::string_view text, const std::string& file);
 
 /// Prints a table and a conclusion, or a JSON document with the same contents. Throws like compare().
-void print_comparison(std::span<const run> a, std::span<const run> b, bool as_json, std::ostream& out);
+void print_comparison(std::span<const saved_run> a, std::span<const saved_run> b, bool as_json,
+                      std::ostream& out);
 
 /// Prints the comparison of the runs in `files`, which lists the files of A, then "vs", then the files of B. Two files
 /// need no "vs" between them. Throws std::runtime_error for invalid input.
 void compare_files(std::span<const std::string> files, bool as_json, std::ostream& out);
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -7,7 +7,7 @@
 #include <ranges>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -118,4 +118,4 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
     return found;
 }
 
-} // namespace bench
+} // namespace phoenix::bench

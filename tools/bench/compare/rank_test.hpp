@@ -11,7 +11,7 @@
 #include <span>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The cost of B divided by that of A.
 struct ratio_range {
@@ -42,4 +42,4 @@ private:
     bool has_enough_runs_ = false;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

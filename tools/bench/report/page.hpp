@@ -3,10 +3,10 @@
 
 #include <string_view>
 
-namespace bench::page {
+namespace phoenix::bench::page {
 
 extern const std::string_view style;
 extern const std::string_view markup;
 extern const std::string_view script;
 
-} // namespace bench::page
+} // namespace phoenix::bench::page

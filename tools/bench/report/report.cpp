@@ -2,7 +2,6 @@
 
 #include <bench/report/page.hpp>
 
-#include <boost/algorithm/string/replace.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/stream_parser.hpp>
 #include <fmt/format.h>
@@ -14,7 +13,7 @@
 #include <string_view>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -34,7 +33,10 @@ void require_texts(const json::object& document, const std::string& source) {
 
 std::string html_report(const boost::json::object& run) {
     // A '<' could end the <script> element. In JSON, it occurs only in strings, where it can be escaped.
-    const std::string data = boost::algorithm::replace_all_copy(boost::json::serialize(run), "<", "\\u003c");
+    std::string data;
+    for (const char letter : json::serialize(run)) {
+        data += letter == '<' ? std::string_view("\\u003c") : std::string_view(&letter, 1);
+    }
     return fmt::format(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
         "<meta name=\"viewport\" content=\"width=device-width\">\n"
@@ -80,4 +82,4 @@ std::vector<json::object> read_documents(const std::string& file) {
     return parse_documents(text.str(), file);
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// Returns a self-contained page about the run that the document describes. `phoenix-bench --json` prints such
 /// documents.
@@ -21,4 +21,4 @@ namespace bench {
 /// Returns the documents in a file. Throws std::runtime_error if the file cannot be read, or if a document is invalid.
 [[nodiscard]] std::vector<boost::json::object> read_documents(const std::string& file);
 
-} // namespace bench
+} // namespace phoenix::bench

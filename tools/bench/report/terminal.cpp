@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -248,4 +248,4 @@ void terminal::clear_progress() {
     }
 }
 
-} // namespace bench
+} // namespace phoenix::bench

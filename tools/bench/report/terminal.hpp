@@ -7,7 +7,7 @@
 
 #include <ostream>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// Flushes `out`. Throws std::runtime_error if output was lost, for example because the disk is full.
 void flush_output(std::ostream& out);
@@ -39,4 +39,4 @@ private:
     bool has_progress_ = false;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -7,7 +7,7 @@
 #include <cmath>
 #include <span>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -75,4 +75,10 @@ std::string short_bits(double bits_per_s) {
     return with_unit(bits_per_s, units);
 }
 
-} // namespace bench
+std::string printable(std::string_view text) {
+    std::string made(text);
+    std::ranges::replace_if(made, [](char each) { return each < ' ' || each > '~'; }, '?');
+    return made;
+}
+
+} // namespace phoenix::bench

@@ -1,13 +1,11 @@
 // Formats numbers ("41,203", "23.5 us", "1.2 GB"), and sanitizes untrusted text for the terminal.
 #pragma once
 
-#include <resp/client/client.hpp>
-
 #include <cstdint>
 #include <string>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// Returns a whole number with separators: "41,203".
 [[nodiscard]] std::string count(std::uint64_t value);
@@ -30,6 +28,7 @@ namespace bench {
 /// Returns a rate with the unit bit/s, kbit/s, Mbit/s or Gbit/s: "941 Mbit/s".
 [[nodiscard]] std::string short_bits(double bits_per_s);
 
-using resp_client::printable;
+/// Replaces all characters except printable ASCII by '?'.
+[[nodiscard]] std::string printable(std::string_view text);
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -11,12 +11,15 @@
 #include <chrono>
 #include <string>
 
-namespace bench {
+namespace phoenix::bench {
 
 class sweep;
 
 /// The time for which the client waits for overdue messages after the end of a test.
 inline constexpr std::chrono::seconds drain_time(2);
+
+/// The time after which a test fails if it waits for something, and makes no progress.
+inline constexpr std::chrono::seconds stall_max(15);
 
 /// Receives the events of a running test. The functions of this base class do nothing.
 class observer {
@@ -54,7 +57,7 @@ struct test_order {
     net::event is_enough = {};
 };
 
-/// Runs a test. Throws if the server refuses the test, or if a connection fails.
+/// Runs a test. Throws if the server refuses the test, if a connection fails, or after `stall_max` without progress.
 [[nodiscard]] net::task<result> run_test(test_order* order, observer* seen);
 
-} // namespace bench
+} // namespace phoenix::bench

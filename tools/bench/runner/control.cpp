@@ -1,16 +1,18 @@
 #include <bench/runner/control.hpp>
 
+#include <phoenix/bench/run.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include <bench/report/text.hpp>
-#include <resp/protocol/timeout.hpp>
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/value_to.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -22,7 +24,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -39,15 +41,14 @@ json::object checked(std::string_view line) {
 
 /// Waits for a reply, which the server should send at once. `address` is only used in error messages.
 net::task<json::object> next_reply(net::line_reader* replies, std::string address) {
-    const auto line = co_await resp::try_within(replies->next(), silence_max);
+    const std::string if_silent =
+        "the server at " + address +
+        " does not reply: check the network, and that this program runs there with -s";
+    const std::optional<std::string_view> line = co_await next_line(replies, if_silent);
     if (!line) {
-        throw std::runtime_error("the server at " + address +
-                                 " does not reply: check the network, and that phoenix-bench -s runs there");
-    }
-    if (!*line) {
         throw std::runtime_error("the server at " + address + " has ended the test");
     }
-    co_return checked(**line);
+    co_return checked(*line);
 }
 
 } // namespace
@@ -57,6 +58,39 @@ net::stream_options connection_options() noexcept {
     made.keepalive = net::keepalive_options{.idle = 3s, .interval = 1s, .count = 3};
     made.user_timeout = 6s;
     return made;
+}
+
+std::string stall_advice(const plan& wanted) {
+    const bool has_disks = wanted.workload == "durable" || wanted.workload == "raft";
+    return std::string(
+               "check that frames of full size are not too large for the path (compare the MTU of both "
+               "machines and of the switches), ") +
+           (has_disks ? "that both disks work, " : "") + "and that no firewall drops packets";
+}
+
+std::string timeout_text(const plan& wanted) {
+    return "a connection has timed out: if the other machine is still running, " + stall_advice(wanted);
+}
+
+std::string type_signature(const detail::erased_type& type) {
+    replication::type_registry types;
+    type.add(types, replication::durability::interval);
+    const replication::object_type& added = type.find(types);
+    // A side without `read` would wait for records that the other side never writes.
+    const std::string encoding = added.shape() + (type.read_payload ? " with payloads" : "");
+    return fmt::format("{} (encoding {:016x})", type.name,
+                       replication::type_fingerprint(encoding, added.version()));
+}
+
+net::task<std::optional<std::string_view>> next_line(net::line_reader* lines, std::string if_silent) {
+    try {
+        co_return co_await net::with_deadline(lines->next(), silence_max);
+    } catch (const std::system_error& error) {
+        if (error.code() != net::errc::timed_out) {
+            throw;
+        }
+        throw std::runtime_error(if_silent);
+    }
 }
 
 net::task<> send_line(net::stream* to, json::object content) {
@@ -82,6 +116,9 @@ net::task<std::unique_ptr<controlled_server>> controlled_server::open(const plan
     net::stream steering = co_await net::connect_to(address, connection_options());
     auto made = std::make_unique<controlled_server>(std::move(address), std::move(steering));
     json::object request{{"program", "phoenix-bench " PHOENIX_VERSION_STRING}, {"plan", wanted->to_json()}};
+    if (wanted->has_objects()) {
+        request["type"] = type_signature(*wanted->type);
+    }
     made->hello_ = co_await made->ask(std::move(request));
     co_return made;
 }
@@ -133,4 +170,4 @@ std::uint64_t connections_max() noexcept {
     return std::max(limit.rlim_cur, others) - others;
 }
 
-} // namespace bench
+} // namespace phoenix::bench

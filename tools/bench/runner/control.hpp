@@ -1,6 +1,6 @@
 // The connection over which a client controls a phoenix-bench server. Requests and replies are lines of JSON.
 //
-//   client: {"program": "phoenix-bench 1.0.0", "plan": {...}}    server: {"connection": TOKEN, "machine": {...}, ...}
+//   client: {"program": TEXT, "type": TEXT, "plan": {...}}       server: {"connection": TOKEN, "machine": {...}, ...}
 //   client: {"clock": true}                                      server: {"ns": TIME}
 //   client: {"sample": true, "first": BOOLEAN}                   server: {"at_s": ..., "cpu_s": ..., ...}
 //   client: {"end": true}                                        server: {}
@@ -29,13 +29,27 @@
 #include <string>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 inline constexpr std::chrono::seconds silence_max(10);
 
 /// Returns the options of all connections between a client and a server. They make the kernel close a connection if the
 /// other machine does not answer for 6 s, for example because its cable was pulled.
 [[nodiscard]] net::stream_options connection_options() noexcept;
+
+/// Returns the likely reasons why the messages of a test do not arrive, as advice to the user.
+[[nodiscard]] std::string stall_advice(const plan& wanted);
+
+/// Returns the error for a connection that has timed out during a test.
+[[nodiscard]] std::string timeout_text(const plan& wanted);
+
+/// Returns the name of a type with a hash of its encoding. The two sides of a test must agree on this text.
+[[nodiscard]] std::string type_signature(const detail::erased_type& type);
+
+/// Waits for a line, and returns nothing if the connection has ended. Throws std::runtime_error with the text
+/// `if_silent` after `silence_max`.
+[[nodiscard]] net::task<std::optional<std::string_view>> next_line(net::line_reader* lines,
+                                                                   std::string if_silent);
 
 /// Sends an object as one line of JSON.
 [[nodiscard]] net::task<> send_line(net::stream* to, boost::json::object content);
@@ -80,4 +94,4 @@ private:
 /// Returns the number of connections that the process may have. Raises its soft limit on open files first.
 [[nodiscard]] std::uint64_t connections_max() noexcept;
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The measurements of one node of a cluster.
 struct node_result {
@@ -57,4 +57,4 @@ public:
     }
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,5 +1,6 @@
 #include <bench/runner/plan.hpp>
 
+#include <phoenix/bench/run.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/options.hpp>
 
@@ -14,7 +15,7 @@
 #include <stdexcept>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -94,15 +95,14 @@ void plan::validate() const {
     expect((!sends_objects && workload != "resp") || objects * bytes <= total_bytes_max,
            "--objects times --length", "at most 4 GiB", short_bytes(static_cast<double>(objects * bytes)));
     expect(pipeline >= 1 && pipeline <= pipeline_max, "--pipeline", "1 to 10,000", count(pipeline));
-    const bool has_writers = workload == "delta" || workload == "cluster";
-    expect(pipeline == 1 || workload == "ping" || has_writers || workload == "resp", "--pipeline",
+    expect(pipeline == 1 || workload == "ping" || has_writers() || workload == "resp", "--pipeline",
            "the workload ping, delta, cluster or resp", workload);
     // The server makes all these writes without a pause.
     const std::uint64_t burst_bytes = parallel * pipeline * std::max<std::uint64_t>(bytes, 16);
-    expect(pipeline == 1 || !has_writers || burst_bytes <= bytes_max,
+    expect(pipeline == 1 || !has_writers() || burst_bytes <= bytes_max,
            "--parallel times --pipeline times --length", "at most 16 MiB",
            short_bytes(static_cast<double>(burst_bytes)));
-    expect(!has_json_values || has_writers || workload == "join", "--json-values",
+    expect(!has_json_values || has_writers() || workload == "join", "--json-values",
            "the workload delta, cluster or join", workload);
     expect(!is_reverse || workload == "stream", "--reverse",
            "the workload stream (for the others, run -s on this machine and -c on the other)", workload);
@@ -138,6 +138,9 @@ boost::json::object plan::to_json() const {
         made["frame_authentication"] = links.authenticates_frames && !links.uses_tls;
         made["compression"] = links.compression;
     }
+    if (has_objects() && type != nullptr) {
+        made["type"] = type->name;
+    }
     if (has_json_values) {
         made["json_values"] = true;
     }
@@ -153,4 +156,4 @@ plan plan::from_json(const boost::json::object& from) {
     return made;
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -3,7 +3,7 @@
 
 #include <phoenix/net/tls/context.hpp>
 
-#include <resp/client/client.hpp>
+#include <bench/runner/program.hpp>
 
 #include <boost/json/object.hpp>
 
@@ -11,9 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace bench {
-
-namespace net = phoenix::net;
+namespace phoenix::bench {
 
 /// The settings of the links between the nodes. The defaults are those of the library.
 struct link_settings {
@@ -24,6 +22,16 @@ struct link_settings {
     std::string compression = "auto";
 
     [[nodiscard]] bool operator==(const link_settings&) const = default;
+};
+
+/// The login to a Redis-compatible server. The members are those of resp_client::login_options.
+struct login_settings {
+    std::string password_file = {};
+    bool uses_tls = false;
+    std::string authority_file = {};
+    std::string certificate_file = {};
+    std::string key_file = {};
+    std::string server_name = {};
 };
 
 struct plan {
@@ -52,16 +60,29 @@ struct plan {
     /// The requests for a Redis-compatible server. Each connection cycles through them. Format: resp_requests.hpp.
     std::vector<std::string> commands = {"SET __key__ __data__", "GET __key__"};
     /// For a Redis-compatible server. Results may be published, so to_json() says only whether TLS is used.
-    resp_client::login_options login = {};
+    login_settings login = {};
     /// True for compressible values instead of random bytes.
     bool has_json_values = false;
     link_settings links = {};
     /// The certificate of this side's node. It is not part of to_json().
-    phoenix::net::tls_credentials credentials = {};
+    net::tls_credentials credentials = {};
+    /// This side's program::type. Workloads with nodes need it. from_json() leaves it null.
+    const detail::erased_type* type = nullptr;
 
     /// Returns true if the workload runs Phoenix nodes.
     [[nodiscard]] bool has_nodes() const noexcept {
         return workload != "ping" && workload != "stream" && workload != "resp";
+    }
+
+    /// Returns true if the nodes replicate objects of `type`.
+    [[nodiscard]] bool has_objects() const noexcept { return has_nodes() && workload != "raft"; }
+
+    /// Returns true if the workload has the writers of writers.hpp.
+    [[nodiscard]] bool has_writers() const noexcept { return workload == "delta" || workload == "cluster"; }
+
+    /// Returns true if any period of this length has messages that are due, even if they are due at random times.
+    [[nodiscard]] bool has_messages_in(double period_s) const noexcept {
+        return !is_open_loop() || rate * period_s >= 20;
     }
 
     [[nodiscard]] bool is_endless() const noexcept { return seconds == 0; }
@@ -77,4 +98,4 @@ struct plan {
     [[nodiscard]] static plan from_json(const boost::json::object& from);
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -20,7 +20,7 @@
 #include <sys/socket.h>
 #include <sys/utsname.h>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -76,7 +76,9 @@ boost::json::object sample::to_json() const {
                              {"messages", messages},
                              {"sent_bytes", sent_bytes},
                              {"received_bytes", received_bytes},
-                             {"deliveries", deliveries}};
+                             {"deliveries", deliveries},
+                             {"steps", steps},
+                             {"obstacle", obstacle}};
     if (retransmissions) {
         made["retransmissions"] = *retransmissions;
     }
@@ -92,7 +94,9 @@ sample sample::from_json(const boost::json::object& from) {
                 .messages = from.at("messages").to_number<std::uint64_t>(),
                 .sent_bytes = from.at("sent_bytes").to_number<std::uint64_t>(),
                 .received_bytes = from.at("received_bytes").to_number<std::uint64_t>(),
-                .deliveries = from.at("deliveries").to_number<std::uint64_t>()};
+                .deliveries = from.at("deliveries").to_number<std::uint64_t>(),
+                .steps = from.at("steps").to_number<std::uint64_t>(),
+                .obstacle = boost::json::value_to<std::string>(from.at("obstacle"))};
     if (const boost::json::value* const found = from.if_contains("retransmissions")) {
         made.retransmissions = found->to_number<std::uint64_t>();
     }
@@ -119,8 +123,8 @@ sample operator-(const sample& later, const sample& earlier) noexcept {
     return between;
 }
 
-bool recorder::awaits_messages() const noexcept {
-    return std::ranges::any_of(tracked_, [this](const schedule& times) { return times.due() < end_; });
+bool recorder::awaits_messages_before(net::monotonic_time time) const noexcept {
+    return std::ranges::any_of(tracked_, [time](const schedule& times) { return times.due() < time; });
 }
 
 std::uint64_t recorder::give_up(net::monotonic_time now) {
@@ -139,8 +143,8 @@ std::uint64_t recorder::give_up(net::monotonic_time now) {
 
 sample recorder::take_sample(net::monotonic_time now) const {
     sample taken = total_;
-    if (update_bytes_) {
-        update_bytes_(taken);
+    if (complete_) {
+        complete_(taken);
     }
     taken.at_s = std::chrono::duration<double>(now.time_since_epoch()).count();
     rusage used{};
@@ -175,11 +179,4 @@ boost::json::object describe_machine(const net::loop& here) {
     return made;
 }
 
-std::string boot_id() {
-    std::ifstream file("/proc/sys/kernel/random/boot_id");
-    std::string id;
-    file >> id;
-    return id;
-}
-
-} // namespace bench
+} // namespace phoenix::bench

@@ -16,7 +16,7 @@
 #include <string>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 struct time_summary {
     std::uint64_t p50_ns;
@@ -45,6 +45,10 @@ struct sample {
     /// The delays with which this side has sent the messages of an open loop, since the measurement began. A difference
     /// of two samples has the value of the later one.
     std::optional<time_summary> lateness = {};
+    /// See recorder::prepared(). A difference of two samples has neither this nor `obstacle`.
+    std::uint64_t steps = 0;
+    /// The reason why this side cannot take part in the test; empty if none is known.
+    std::string obstacle = {};
 
     /// False for a Redis-compatible server that does not report its traffic.
     [[nodiscard]] bool knows_bytes() const noexcept { return sent_bytes + received_bytes > 0; }
@@ -70,6 +74,9 @@ public:
 
     void delivered(std::uint64_t writes) noexcept { total_.deliveries += writes; }
 
+    /// Counts a step of a preparation that may take long, so that the client does not take it for a stall.
+    void prepared() noexcept { ++total_.steps; }
+
     void took(net::nanoseconds latency) noexcept { record(latencies_, latency); }
 
     void sent_late(net::nanoseconds lateness) noexcept { record(lateness_, lateness); }
@@ -94,16 +101,21 @@ public:
     void end_at(net::monotonic_time end) noexcept { end_ = end; }
 
     /// Returns true if a message that was due before the end has not arrived yet.
-    [[nodiscard]] bool awaits_messages() const noexcept;
+    [[nodiscard]] bool awaits_messages() const noexcept { return awaits_messages_before(end_); }
+
+    [[nodiscard]] bool awaits_messages_before(net::monotonic_time time) const noexcept;
 
     /// Records the age of each awaited message as its latency, and returns their number. Throws std::runtime_error if
     /// they are so many that this would take seconds.
     std::uint64_t give_up(net::monotonic_time now);
 
-    /// Sets a function that increases each sample's byte counts. Needed if a Phoenix node does the workload's I/O.
-    void count_bytes_with(std::function<void(sample&)> update) { update_bytes_ = std::move(update); }
+    /// Sets a function that completes each sample. Needed if a Phoenix node does the workload's I/O.
+    void complete_samples_with(std::function<void(sample&)> update) { complete_ = std::move(update); }
 
     [[nodiscard]] std::uint64_t messages() const noexcept { return total_.messages; }
+
+    /// Returns a number that grows with each message and each step.
+    [[nodiscard]] std::uint64_t progress() const noexcept { return total_.messages + total_.steps; }
 
     [[nodiscard]] sample take_sample(net::monotonic_time now) const;
 
@@ -120,13 +132,10 @@ private:
     net::histogram lateness_;
     std::deque<schedule> tracked_;
     net::monotonic_time end_ = net::monotonic_time::max();
-    std::function<void(sample&)> update_bytes_;
+    std::function<void(sample&)> complete_;
 };
 
 /// Describes this machine for a report: processor, number of cores, kernel, and the settings of the loop.
 [[nodiscard]] boost::json::object describe_machine(const net::loop& here);
 
-/// Returns a string that is unique to this machine and its current boot.
-[[nodiscard]] std::string boot_id();
-
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,8 +1,10 @@
 #include <bench/runner/result.hpp>
 
+#include <phoenix/bench/run.hpp>
 #include <phoenix/config.hpp>
 
 #include <bench/report/text.hpp>
+#include <bench/runner/control.hpp>
 
 #include <boost/json/array.hpp>
 #include <boost/json/serialize.hpp>
@@ -13,7 +15,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -119,6 +121,16 @@ std::string describe_traffic(const plan& wanted, const workload& about) {
     text.append(", compression ").append(links.compression);
     text += wanted.has_json_values ? ". Values are compressible JSON, and count as payload after compression."
                                    : ". Values are random.";
+    if (wanted.has_objects() && wanted.type != nullptr) {
+        const bool has_payloads = static_cast<bool>(wanted.type->read_payload);
+        text += fmt::format(" The type is {}{}.", wanted.type->name,
+                            has_payloads ? "" : ", and its writes may use only a part of each value");
+        if (wanted.has_writers()) {
+            text += has_payloads
+                        ? " Each value starts with 16 bytes of sequence number and time."
+                        : " Each write also sets a second object to 16 bytes of sequence number and time.";
+        }
+    }
     if (!about.remark.empty()) {
         text.append(" ").append(about.remark);
     }
@@ -182,14 +194,17 @@ double result::bits_per_s(const activity& part) const noexcept {
 }
 
 std::optional<std::string> result::failure() const {
+    if (!about.has_latency && wanted.has_messages_in(total.seconds()) && bits_per_s(total) == 0) {
+        return "no data has arrived: " + stall_advice(wanted);
+    }
     if (!has_lost_too_many(*this)) {
         return std::nullopt;
     }
     const std::uint64_t all = messages_at_stake(*this);
-    return fmt::format(
-        "{} % of the {}{} did not arrive ({} of {}): the link has stalled, or the load is too high",
-        short_number(100 * static_cast<double>(missing) / static_cast<double>(all)), about.unit,
-        wanted.is_open_loop() ? "" : " in flight", count(missing), count(all));
+    return fmt::format("{} % of the {}{} did not arrive ({} of {}): lower the load, or {}",
+                       short_number(100 * static_cast<double>(missing) / static_cast<double>(all)),
+                       about.unit, wanted.is_open_loop() ? "" : " in flight", count(missing), count(all),
+                       stall_advice(wanted));
 }
 
 bool result::is_overloaded() const noexcept {
@@ -272,4 +287,4 @@ json::object result::to_json() const {
     return made;
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The percentiles that are reported, with their names.
 struct percentile {
@@ -99,7 +99,8 @@ struct result {
         return static_cast<double>(total.messages()) / total.seconds();
     }
 
-    /// Returns a sentence if more than 1 % of the messages are missing; in a closed loop, of those in flight.
+    /// Returns a sentence if more than 1 % of the messages are missing; in a closed loop, of those in flight. A
+    /// stream fails if nothing has arrived.
     [[nodiscard]] std::optional<std::string> failure() const;
 
     /// Returns true if an open loop has failed, or has fallen behind its rate by more than 5 %.
@@ -120,4 +121,4 @@ struct result {
     [[nodiscard]] std::string settings() const;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

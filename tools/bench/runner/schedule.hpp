@@ -17,7 +17,7 @@
 #include <cmath>
 #include <cstdint>
 
-namespace bench {
+namespace phoenix::bench {
 
 class schedule {
 public:
@@ -70,4 +70,4 @@ private:
     std::uint64_t number_ = 0;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -6,13 +6,11 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/unstable.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <bench/report/text.hpp>
 #include <bench/runner/control.hpp>
 #include <bench/workloads/workload.hpp>
-#include <resp/protocol/scope_guard.hpp>
-#include <resp/protocol/timeout.hpp>
 
 #include <boost/json/value_to.hpp>
 #include <fmt/format.h>
@@ -29,7 +27,7 @@
 #include <system_error>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -40,20 +38,21 @@ constexpr auto first_line_max = 10s;
 
 /// Returns nothing if the client has closed its control connection.
 net::task<std::optional<json::object>> next_request(net::line_reader* requests) {
-    const auto line = co_await resp::try_within(requests->next(), silence_max);
+    const std::string if_silent =
+        fmt::format("the client has been silent for {} s: it may be suspended", silence_max.count());
+    const std::optional<std::string_view> line = co_await next_line(requests, if_silent);
     if (!line) {
-        throw std::runtime_error(
-            fmt::format("the client has been silent for {} s: it may be suspended", silence_max.count()));
-    }
-    if (!*line) {
         co_return std::nullopt;
     }
-    co_return parse_line(**line);
+    co_return parse_line(*line);
 }
 
 /// Explains why a workload has failed.
-std::string reason_of(const std::exception& error, const net::endpoint& listens) {
+std::string reason_of(const std::exception& error, const plan& wanted, const net::endpoint& listens) {
     const auto* const failed = dynamic_cast<const std::system_error*>(&error);
+    if (failed != nullptr && failed->code() == std::errc::timed_out) {
+        return timeout_text(wanted);
+    }
     if (failed == nullptr || failed->code() != std::errc::address_in_use) {
         return error.what();
     }
@@ -176,9 +175,21 @@ net::task<> test_server::until_cleaned_up() {
 std::unique_ptr<test_server::session> test_server::begin(const json::object& request,
                                                          const net::endpoint& client) {
     const json::value* const asked = request.if_contains("plan");
-    const plan wanted =
+    plan wanted =
         plan::from_json(asked != nullptr && asked->is_object() ? asked->get_object() : json::object());
-    if (find_workload(wanted.workload).answer == nullptr) {
+    wanted.type = &program_.type;
+    if (wanted.has_objects()) {
+        const std::string own = type_signature(program_.type);
+        const json::value* const theirs = request.if_contains("type");
+        const std::string found =
+            theirs != nullptr && theirs->is_string() ? json::value_to<std::string>(*theirs) : "none";
+        if (found != own) {
+            throw std::runtime_error(fmt::format(
+                "expected a client with the type {}, found {}: run the same program on both machines", own,
+                printable(found)));
+        }
+    }
+    if (program_.find(wanted.workload).answer == nullptr) {
         throw std::runtime_error(wanted.workload + " does not need a phoenix-bench server");
     }
     if (wanted.links.uses_tls && credentials_.identities.empty()) {
@@ -200,7 +211,7 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
 net::task<> test_server::run(net::stream* steering, session* now) {
     current_ = now;
     idle_.reset();
-    const resp::scope_guard release([this] {
+    const replication::scope_exit release([this] {
         current_ = nullptr;
         idle_.set();
     });
@@ -219,8 +230,7 @@ net::task<> test_server::run(net::stream* steering, session* now) {
 net::task<> test_server::steer(net::scope& children, test_server* self, net::stream* steering, session* now) {
     json::object hello{{"program", "phoenix-bench " PHOENIX_VERSION_STRING},
                        {"connection", now->token},
-                       {"machine", describe_machine(self->loop_)},
-                       {"boot", self->boot_}};
+                       {"machine", describe_machine(self->loop_)}};
     co_await send_line(steering, std::move(hello));
     children.spawn(self->answer(now));
     net::line_reader requests(*steering);
@@ -237,10 +247,11 @@ net::task<> test_server::steer(net::scope& children, test_server* self, net::str
 net::task<> test_server::answer(session* now) {
     server_run run{loop_, now->wanted, now->seen, now->connections, listens_, now->token, credentials_};
     try {
-        co_await find_workload(now->wanted.workload).answer(&run);
+        const workload& work = program_.find(now->wanted.workload);
+        co_await work.answer(&run);
     } catch (const std::exception& e) {
         if (!net::loop::is_cancellation(std::current_exception())) {
-            now->fail(reason_of(e, listens_));
+            now->fail(reason_of(e, now->wanted, listens_));
         }
     }
 }
@@ -263,4 +274,4 @@ json::object test_server::reply_to(const json::object& request, session& now) co
     return now.seen.take_sample(time).to_json();
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,6 +1,6 @@
 // The server: runs one test at a time for a client.
 //
-//   test_server tests(here, door.local_endpoint(), std::cout, boot_id());
+//   test_server tests(here, self, door.local_endpoint(), std::cout);
 //   co_await net::serve(door, std::bind_front(&test_server::talk, &tests));
 #pragma once
 
@@ -12,6 +12,8 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/tls/context.hpp>
 
+#include <bench/runner/program.hpp>
+
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 
@@ -20,17 +22,15 @@
 #include <string>
 #include <utility>
 
-namespace bench {
-
-namespace net = phoenix::net;
+namespace phoenix::bench {
 
 class test_server {
 public:
     /// `listens` is the server's address. The server writes a line to `log` at the beginning and the end of each test.
-    /// `boot` is the boot_id() of this machine. Without `credentials`, the server refuses tests with TLS.
-    test_server(net::loop& here, net::endpoint listens, std::ostream& log, std::string boot,
+    /// `self` must outlive the server. Without `credentials`, the server refuses tests with TLS.
+    test_server(net::loop& here, const program& self, net::endpoint listens, std::ostream& log,
                 net::tls_credentials credentials = {}) noexcept
-        : loop_(here), listens_(std::move(listens)), log_(log), boot_(std::move(boot)),
+        : loop_(here), program_(self), listens_(std::move(listens)), log_(log),
           credentials_(std::move(credentials)) {}
 
     /// Handles a connection, which either begins a test, or belongs to the current test.
@@ -44,7 +44,7 @@ private:
     [[nodiscard]] session& accept(const boost::json::value& token);
     /// Waits while the server cleans up after a test. That test's client may have exited already.
     [[nodiscard]] net::task<> until_cleaned_up();
-    /// Throws std::runtime_error if the server is busy or the plan is invalid.
+    /// Throws std::runtime_error if the server is busy, the plan is invalid, or the client has another type.
     [[nodiscard]] std::unique_ptr<session> begin(const boost::json::object& request,
                                                  const net::endpoint& client);
     [[nodiscard]] net::task<> run(net::stream* steering, session* now);
@@ -54,13 +54,13 @@ private:
     [[nodiscard]] boost::json::object reply_to(const boost::json::object& request, session& now) const;
 
     net::loop& loop_;
+    const program& program_;
     net::endpoint listens_;
     std::ostream& log_;
-    std::string boot_;
     net::tls_credentials credentials_;
     session* current_ = nullptr;
     /// Set when a test has ended, and reset when the next one begins.
     net::event idle_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -8,7 +8,7 @@
 #include <stdexcept>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -89,6 +89,10 @@ net::task<std::optional<sample>> server_group::take_sample(bool is_first) {
         sum.sent_bytes += each.last.sent_bytes;
         sum.received_bytes += each.last.received_bytes;
         sum.deliveries += each.last.deliveries;
+        sum.steps += each.last.steps;
+        if (sum.obstacle.empty() && !each.last.obstacle.empty()) {
+            sum.obstacle = each.address + ": " + each.last.obstacle;
+        }
         sum.retransmissions = sum.retransmissions && each.last.retransmissions
                                   ? std::optional(*sum.retransmissions + *each.last.retransmissions)
                                   : std::nullopt;
@@ -137,4 +141,4 @@ std::vector<node_result> server_group::finish_nodes(net::monotonic_time end, net
     return results;
 }
 
-} // namespace bench
+} // namespace phoenix::bench

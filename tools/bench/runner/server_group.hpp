@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// Splits "A,B,C" at its commas. Keeps empty parts.
 [[nodiscard]] std::vector<std::string> split_addresses(std::string_view list);
@@ -37,7 +37,7 @@ public:
 
     /// Connects to the first server.
     [[nodiscard]] net::task<net::stream> connect() override;
-    /// Returns the sums over all servers, and the greatest lateness.
+    /// Returns the sums over all servers, the greatest lateness, and the first obstacle.
     [[nodiscard]] net::task<std::optional<sample>> take_sample(bool is_first) override;
     [[nodiscard]] net::task<> keep_alive() override;
     [[nodiscard]] net::task<> end() override;
@@ -55,4 +55,4 @@ private:
     std::deque<member> members_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

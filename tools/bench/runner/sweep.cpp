@@ -12,7 +12,7 @@
 #include <ranges>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -130,4 +130,4 @@ net::task<> run_sweep(test_order* order, sweep* steps, observer* seen) {
     }
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -16,7 +16,7 @@
 #include <map>
 #include <optional>
 
-namespace bench {
+namespace phoenix::bench {
 
 class sweep {
 public:
@@ -55,4 +55,4 @@ private:
 /// is dropped, unless it is the first one. Throws as run_test() does.
 [[nodiscard]] net::task<> run_sweep(test_order* order, sweep* steps, observer* seen);
 
-} // namespace bench
+} // namespace phoenix::bench

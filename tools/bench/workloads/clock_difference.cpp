@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -27,8 +27,7 @@ double in_us(net::nanoseconds duration) noexcept {
 
 clock_difference::clock_difference(const client_run& run, controlled_server& server,
                                    boost::json::object& summary)
-    : run_(run), server_(server), summary_(summary),
-      is_same_machine_(server.hello().at("boot") == boost::json::value(boot_id())) {}
+    : run_(run), server_(server), summary_(summary) {}
 
 net::task<> clock_difference::measure() {
     const net::monotonic_time asked = run_.now();
@@ -45,14 +44,15 @@ net::task<> clock_difference::measure() {
 }
 
 net::task<> clock_difference::begin() {
-    for (int round_trip = 0; round_trip < first_round_trips && !is_same_machine_; ++round_trip) {
+    for (int round_trip = 0; round_trip < first_round_trips; ++round_trip) {
         co_await measure();
+        run_.seen.prepared();
     }
     report();
 }
 
 net::task<> clock_difference::keep_measuring() {
-    while (!is_same_machine_) {
+    for (;;) {
         co_await net::sleep_for(pause);
         co_await measure();
         report();
@@ -64,4 +64,4 @@ void clock_difference::report() {
     summary_ = {{"offset_us", in_us(best_.server_is_ahead)}, {"error_us", in_us(greatest_error_)}};
 }
 
-} // namespace bench
+} // namespace phoenix::bench

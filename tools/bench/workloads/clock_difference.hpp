@@ -2,7 +2,8 @@
 //
 // The server reads its clock at some moment between the request and the reply. The estimate assumes that this moment is
 // halfway between them, so its error is at most half of the round trip. The estimate therefore uses the shortest recent
-// round trip (D. Mills, RFC 5905). Processes on the same machine share a clock, so their offset is exactly 0.
+// round trip (D. Mills, RFC 5905). Processes on one machine are no exception, since a time namespace gives them
+// different clocks.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -14,7 +15,7 @@
 #include <algorithm>
 #include <deque>
 
-namespace bench {
+namespace phoenix::bench {
 
 class clock_difference {
 public:
@@ -45,11 +46,10 @@ private:
     const client_run& run_;
     controlled_server& server_;
     boost::json::object& summary_;
-    const bool is_same_machine_;
     std::deque<estimate> latest_;
     estimate best_;
     /// The greatest error of any estimate since begin() finished.
     net::nanoseconds greatest_error_{0};
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -39,7 +39,7 @@
 #include <utility>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -78,22 +78,14 @@ struct cluster_layout {
 };
 
 /// Waits until the node is linked with all others, since a partial mesh would give other results.
-net::task<> until_fully_linked(const replication::node* node, const cluster_layout* layout) {
-    constexpr auto poll_interval = 100ms;
-    constexpr auto timeout_per_link = 15s;
-    for (std::uint64_t other = 0; other < layout->nodes.size(); ++other) {
-        const auto is_other = [other](const replication::link_status& link) {
-            return link.peer.node == phoenix::node_id(other + 1);
-        };
-        for (auto waited = 0ms; other != layout->index; waited += poll_interval) {
-            const replication::node_status status = node->status(replication::status_scope::brief);
-            if (std::ranges::any_of(status.links, is_other)) {
-                break;
-            }
-            if (waited >= timeout_per_link) {
-                throw no_link_error(status, layout->nodes[other]);
-            }
-            co_await net::sleep_for(poll_interval);
+net::task<> until_fully_linked(const server_run* run, const replication::node* node) {
+    for (std::size_t most = 0; most + 1 < run->wanted.servers;) {
+        const std::size_t links = node->status(replication::status_scope::brief).links.size();
+        if (links > most) {
+            most = links;
+            run->seen.prepared();
+        } else {
+            co_await net::sleep_for(100ms);
         }
     }
 }
@@ -102,9 +94,10 @@ net::task<> write_and_report(net::scope& children, server_run* run, replication:
                              const cluster_layout* layout, net::stream* client, outbox<arrival>* arrivals) {
     // For each writer, the number of the next value expected.
     std::vector<std::uint64_t> next(run->wanted.parallel);
+    write_detector detector(run->wanted);
     const replication::subscription watching = node->on_change(
         [&](const replication::change& change) {
-            const std::optional<visible_write> write = visible_write::from(change);
+            const std::optional<visible_write> write = detector.see(change);
             if (write && write->number >= next.at(write->writer)) {
                 run->seen.delivered(1);
                 next[write->writer] = write->number + 1;
@@ -113,7 +106,7 @@ net::task<> write_and_report(net::scope& children, server_run* run, replication:
         },
         replication::change_source::remote);
     children.spawn(node->run());
-    co_await until_fully_linked(node, layout);
+    co_await until_fully_linked(run, node);
     co_await node->caught_up();
     boost::json::object ready;
     co_await send_line(client, std::move(ready));
@@ -134,8 +127,8 @@ net::task<> answer_cluster(server_run* run) {
     options.secret = boost::json::value_to<std::string>(request->at("secret"));
     options.peers = layout.nodes;
     outbox<arrival> arrivals;
-    replication::node node(run->here, node_types(), options);
-    const link_bytes counted(run->seen, node);
+    replication::node node(run->here, node_types(run->wanted), options);
+    const link_monitor counted(run->seen, node);
     co_await net::with_scope(&write_and_report, run, &node, &layout, &*client, &arrivals);
 }
 
@@ -327,4 +320,4 @@ constinit const workload cluster_workload{
     .reach = &server_group::open,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

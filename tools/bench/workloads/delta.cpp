@@ -14,16 +14,16 @@
 #include <optional>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
 // --- The server
 
-net::task<> write_values(net::scope& children, server_run* run, replication::node* node) {
+net::task<> write_values(net::scope& children, server_run* run, replication::node* node,
+                         net::stream* client) {
     children.spawn(node->run());
-    std::optional<net::stream> client = co_await run->connections.receive();
-    co_await run_writers(run, node, &*client, 0);
+    co_await run_writers(run, node, client, 0);
 }
 
 // --- The client
@@ -32,7 +32,7 @@ net::task<> write_values(net::scope& children, server_run* run, replication::nod
 class watcher {
 public:
     watcher(client_run& run, const clock_difference& clocks, net::stream& server)
-        : run_(run), clocks_(clocks), server_(server) {}
+        : run_(run), clocks_(clocks), server_(server), detector_(run.wanted) {}
 
     /// Awaits the first value of each writer. The exact start of its schedule arrives with that value.
     void start() {
@@ -43,7 +43,7 @@ public:
     }
 
     void see(const replication::change& change) {
-        const std::optional<visible_write> write = visible_write::from(change);
+        const std::optional<visible_write> write = detector_.see(change);
         if (!write || write->number < awaited_.at(write->writer)->number()) {
             return;
         }
@@ -66,6 +66,7 @@ private:
     client_run& run_;
     const clock_difference& clocks_;
     net::stream& server_;
+    write_detector detector_;
     /// For each writer, the values that are not visible yet.
     std::vector<schedule*> awaited_;
     outbox<std::uint32_t> released_;
@@ -78,7 +79,7 @@ net::task<> watch_values(net::scope& children, client_run* run, replication::nod
     children.spawn(node->run());
     children.spawn(clocks->keep_measuring());
     children.spawn(seen->report());
-    co_await catch_up_with_server(node);
+    co_await node->caught_up();
     seen->start();
     constexpr std::array<std::byte, 1> go{};
     co_await server->write(go);
@@ -91,15 +92,16 @@ net::task<> drive_delta(client_run* run) {
     co_await clocks.begin();
     net::stream server = co_await run->server.connect();
     watcher seen(*run, clocks, server);
-    replication::node node(run->here, node_types(), client_node(*run));
-    const link_bytes counted(run->seen, node);
+    replication::node node(run->here, node_types(run->wanted), client_node(*run));
+    const link_monitor counted(run->seen, node);
     co_await net::with_scope(&watch_values, run, &node, &clocks, &server, &seen);
 }
 
 net::task<> answer_delta(server_run* run) {
-    replication::node node(run->here, node_types(), writing_node(*run));
-    const link_bytes counted(run->seen, node);
-    co_await net::with_scope(&write_values, run, &node);
+    replication::node node(run->here, node_types(run->wanted), writing_node(*run));
+    const link_monitor counted(run->seen, node);
+    std::optional<net::stream> client = co_await run->connections.receive();
+    co_await net::with_scope(&write_values, run, &node, &*client);
 }
 
 } // namespace
@@ -114,4 +116,4 @@ constinit const workload delta_workload{
     .answer = &answer_delta,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -4,28 +4,19 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include <bench/runner/plan.hpp>
+#include <bench/workloads/object_writer.hpp>
 #include <bench/workloads/peer_node.hpp>
-#include <bench/workloads/random_values.hpp>
 #include <bench/workloads/workload.hpp>
 
 #include <cstdint>
 #include <stdexcept>
 #include <string>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
-using namespace std::chrono_literals;
-
 constexpr replication::consistency_level both_disks = replication::consistency_level::nodes(2).durable();
-constexpr net::nanoseconds patience = 1min;
-
-[[nodiscard]] replication::type_registry durable_types() {
-    replication::type_registry made;
-    made.add<text_register>("value", 1, replication::durability::disk);
-    return made;
-}
 
 [[nodiscard]] replication::node_options keep_in(const data_folder& data, replication::node_options options) {
     options.directory = data.path();
@@ -33,17 +24,14 @@ constexpr net::nanoseconds patience = 1min;
 }
 
 net::task<> write_durably(client_run* run, replication::node* node, std::uint64_t number) {
-    random_values values(run->here.random());
-    auto object = node->open<text_register>(std::to_string(number));
+    object_writer writer(*node, run->wanted, number, run->here.random());
     schedule& times = run->seen.track(schedule(run->wanted, number, run->now()));
     for (;;) {
-        const std::string value = values.next(run->wanted.bytes);
+        const std::string value = writer.next_payload();
         co_await until_due(&times, &run->seen);
-        const auto set = [&](auto& state, auto& me) {
-            return state.set(me, value, node->stamp());
-        };
+        writer.write(times.number(), value);
         const replication::result<replication::acknowledgements> on_disk =
-            co_await object.update(set, both_disks, patience);
+            co_await writer.until_acknowledged(both_disks);
         if (!on_disk) {
             throw std::runtime_error("a write did not reach both disks: " + to_string(on_disk));
         }
@@ -53,7 +41,7 @@ net::task<> write_durably(client_run* run, replication::node* node, std::uint64_
 
 net::task<> write_all(net::scope& children, client_run* run, replication::node* node) {
     children.spawn(node->run());
-    co_await catch_up_with_server(node);
+    co_await node->caught_up();
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
         children.spawn(write_durably(run, node, number));
         ++run->ready;
@@ -64,15 +52,17 @@ net::task<> write_all(net::scope& children, client_run* run, replication::node* 
 net::task<> drive_durable(client_run* run) {
     const data_folder data(run->here);
     const net::stream server = co_await run->server.connect();
-    replication::node node(run->here, durable_types(), keep_in(data, client_node(*run)));
-    const link_bytes counted(run->seen, node);
+    replication::node node(run->here, node_types(run->wanted, replication::durability::disk),
+                           keep_in(data, client_node(*run)));
+    const link_monitor counted(run->seen, node);
     co_await net::with_scope(&write_all, run, &node);
 }
 
 net::task<> answer_durable(server_run* run) {
     const data_folder data(run->here);
-    replication::node node(run->here, durable_types(), keep_in(data, server_node(*run)));
-    const link_bytes counted(run->seen, node);
+    replication::node node(run->here, node_types(run->wanted, replication::durability::disk),
+                           keep_in(data, server_node(*run)));
+    const link_monitor counted(run->seen, node);
     co_await node.run();
 }
 
@@ -87,4 +77,4 @@ constinit const workload durable_workload{
     .answer = &answer_durable,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -5,14 +5,13 @@
 // their values, as if a backup had been restored, and compares its objects with those of the server's node.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <bench/workloads/object_writer.hpp>
 #include <bench/workloads/peer_node.hpp>
-#include <bench/workloads/random_values.hpp>
 #include <bench/workloads/workload.hpp>
 
 #include <algorithm>
@@ -21,10 +20,9 @@
 #include <cstdint>
 #include <optional>
 #include <span>
-#include <stdexcept>
 #include <string>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -39,12 +37,14 @@ constexpr phoenix::node_id server_id = 1;
     return std::max<std::uint64_t>(wanted.objects / 100, 1);
 }
 
-/// Calls `use(key)` for each object of a round. Each round starts after the last object of the previous round.
+/// Calls `use(object, number)` for each object of a round. `number` counts the rounds with that object, from 1. Each
+/// round starts after the last object of the previous round.
 template <class Use>
 void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
     const std::uint64_t count = moved_objects(wanted);
     for (std::uint64_t at = 0; at < count; ++at) {
-        use(std::to_string((round * count + at) % wanted.objects));
+        const std::uint64_t position = round * count + at;
+        use(position % wanted.objects, position / wanted.objects + 1);
     }
 }
 
@@ -56,17 +56,15 @@ void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
 // --- The server
 
 void change_objects(const server_run& run, replication::node& node, std::uint64_t round) {
-    random_values values(run.here.random());
-    for_moved(run.wanted, round, [&](const std::string& key) {
-        const std::string value = values.next(run.wanted.bytes);
-        node.open<text_register>(key).update(
-            [&](auto& state, auto& me) { return state.set(me, value, node.stamp()); });
+    for_moved(run.wanted, round, [&](std::uint64_t object, std::uint64_t number) {
+        object_writer writer(node, run.wanted, object, run.here.random());
+        writer.write(number, writer.next_payload());
     });
 }
 
-net::task<> serve_requests(net::scope& children, server_run* run, replication::node* node) {
+net::task<> serve_requests(net::scope& children, server_run* run, replication::node* node,
+                           net::stream* client) {
     children.spawn(node->run());
-    std::optional<net::stream> client = co_await run->connections.receive();
     for (std::uint64_t round = 0;;) {
         request wanted{};
         const auto bytes = std::as_writable_bytes(std::span(&wanted, 1));
@@ -112,10 +110,13 @@ net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::n
     // would repair the objects dropped below too early, before the measurement has begun.
     co_await net::sleep_for(1500ms);
     const std::uint64_t before = node->status().convergence.repaired;
-    const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());
     replication::object_store& objects = replication::unstable::objects(*node);
-    for_moved(run->wanted, round, [&](const std::string& key) {
-        objects.restore(objects.types().at<text_register>().id(), key, nothing);
+    const replication::object_type& type = run->wanted.type->find(objects.types());
+    crdt::byte_writer out;
+    type.create("")->write_state(out);
+    const std::vector<std::byte> nothing = out.take();
+    for_moved(run->wanted, round, [&](std::uint64_t object, std::uint64_t /*number*/) {
+        objects.restore(type.id(), std::to_string(object), nothing);
     });
     // Wait again: a comparison skips objects that have just changed, since their changes could still be in flight.
     co_await net::sleep_for(1500ms);
@@ -132,18 +133,12 @@ using round_task = net::task<> (*)(client_run*, net::stream*, replication::node*
 net::task<> repeat(net::scope& children, client_run* run, net::stream* server, replication::node* node,
                    round_task once) {
     children.spawn(node->run());
-    co_await catch_up_with_server(node);
+    co_await node->caught_up();
     co_await ask(server, request::create);
     co_await ask(server, request::wait);
     ++run->ready;
     for (std::uint64_t round = 0;; ++round) {
-        // The measurement waits for the current round, so a stalled link would otherwise block it forever.
-        const auto first = co_await net::when_any(once(run, server, node, round), net::sleep_for(1min));
-        if (first.index() != 0) {
-            throw std::runtime_error(
-                "the objects of a round did not arrive within a minute: the link has stalled, "
-                "or --objects is too high");
-        }
+        co_await once(run, server, node, round);
         run->seen.completed(moved_objects(run->wanted));
     }
 }
@@ -151,15 +146,16 @@ net::task<> repeat(net::scope& children, client_run* run, net::stream* server, r
 template <round_task Once>
 net::task<> drive_rounds(client_run* run) {
     net::stream server = co_await run->server.connect();
-    replication::node node(run->here, node_types(), without_regular_repairs(client_node(*run)));
-    const link_bytes counted(run->seen, node);
+    replication::node node(run->here, node_types(run->wanted), without_regular_repairs(client_node(*run)));
+    const link_monitor counted(run->seen, node);
     co_await net::with_scope(&repeat, run, &server, &node, Once);
 }
 
 net::task<> answer_rounds(server_run* run) {
-    replication::node node(run->here, node_types(), without_regular_repairs(server_node(*run)));
-    const link_bytes counted(run->seen, node);
-    co_await net::with_scope(&serve_requests, run, &node);
+    replication::node node(run->here, node_types(run->wanted), without_regular_repairs(server_node(*run)));
+    const link_monitor counted(run->seen, node);
+    std::optional<net::stream> client = co_await run->connections.receive();
+    co_await net::with_scope(&serve_requests, run, &node, &*client);
 }
 
 template <round_task Once>
@@ -182,4 +178,4 @@ constinit const workload converge_workload =
 constinit const workload repair_workload =
     healing<&repair_once>("repair", "a node repairs objects that it has lost");
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,7 +1,6 @@
 // The workload `join`: a new node receives all objects of the server's node, again and again.
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/unstable.hpp>
 
 #include <bench/workloads/peer_node.hpp>
 #include <bench/workloads/workload.hpp>
@@ -13,14 +12,14 @@
 #include <optional>
 #include <stdexcept>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
 /// Creates the objects, then tells the client that they are ready, and waits until the test ends.
-net::task<> offer_objects(net::scope& children, server_run* run, replication::node* node) {
+net::task<> offer_objects(net::scope& children, server_run* run, replication::node* node,
+                          net::stream* client) {
     children.spawn(node->run());
-    std::optional<net::stream> client = co_await run->connections.receive();
     std::array<std::byte, 1> ready{};
     co_await client->read_exactly(ready);
     co_await create_objects(run, node);
@@ -28,24 +27,20 @@ net::task<> offer_objects(net::scope& children, server_run* run, replication::no
     co_await children.join();
 }
 
-net::task<> catch_up(net::scope& children, client_run* run, replication::node* node) {
+net::task<> catch_up(net::scope& children, replication::node* node) {
     children.spawn(node->run());
-    co_await catch_up_with_server(node);
-    for (const replication::link_status& link : node->status().links) {
-        run->seen.sent(link.sent_bytes);
-        run->seen.received(link.received_bytes);
-    }
+    co_await node->caught_up();
 }
 
 /// Starts a new node, waits until it has all objects, and stops it.
 net::task<> join_once(client_run* run) {
     const net::monotonic_time began = run->now();
-    replication::node node(run->here, node_types(), client_node(*run));
-    co_await net::with_scope(&catch_up, run, &node);
-    if (replication::unstable::objects(node).size() != run->wanted.objects) {
-        throw std::runtime_error(fmt::format("expected the new node to receive {} objects, found {}",
-                                             run->wanted.objects,
-                                             replication::unstable::objects(node).size()));
+    replication::node node(run->here, node_types(run->wanted), client_node(*run));
+    const link_monitor counted(run->seen, node);
+    co_await net::with_scope(&catch_up, &node);
+    if (const std::size_t found = node.status().objects; found != run->wanted.objects) {
+        throw std::runtime_error(
+            fmt::format("expected the new node to receive {} objects, found {}", run->wanted.objects, found));
     }
     run->seen.took(run->now() - began);
     run->seen.completed(run->wanted.objects);
@@ -66,9 +61,10 @@ net::task<> answer_join(server_run* run) {
     replication::node_options options = server_node(*run);
     // Forces a state transfer to every new node. A large buffer would let the first node catch up without one.
     options.tuning.delta.buffer_bytes_max = options.tuning.delta.frames.frame_bytes_max;
-    replication::node node(run->here, node_types(), options);
-    const link_bytes counted(run->seen, node);
-    co_await net::with_scope(&offer_objects, run, &node);
+    replication::node node(run->here, node_types(run->wanted), options);
+    const link_monitor counted(run->seen, node);
+    std::optional<net::stream> client = co_await run->connections.receive();
+    co_await net::with_scope(&offer_objects, run, &node, &*client);
 }
 
 } // namespace
@@ -85,4 +81,4 @@ constinit const workload join_workload{
     .answer = &answer_join,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

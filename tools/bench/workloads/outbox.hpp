@@ -17,9 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace bench {
-
-namespace net = phoenix::net;
+namespace phoenix::bench {
 
 template <class Record>
 class outbox {
@@ -56,4 +54,4 @@ private:
     net::event has_records_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

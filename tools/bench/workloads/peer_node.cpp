@@ -5,20 +5,18 @@
 #include <phoenix/replication/status.hpp>
 
 #include <bench/runner/control.hpp>
-#include <bench/workloads/random_values.hpp>
+#include <bench/workloads/object_writer.hpp>
 
 #include <boost/json/value_to.hpp>
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <stdexcept>
 #include <string>
 #include <system_error>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -45,10 +43,13 @@ replication::node_options node_with(phoenix::node_id id, std::string secret, con
 
 } // namespace
 
-replication::type_registry node_types() {
-    replication::type_registry made;
-    made.add<text_register>("value");
-    return made;
+replication::type_registry node_types(const plan& wanted, replication::durability kept) {
+    replication::type_registry types;
+    wanted.type->add(types, kept);
+    if (types.find<replication::stored_type<record_value>>() == nullptr) {
+        types.add<record_value>();
+    }
+    return types;
 }
 
 net::endpoint node_address(const net::endpoint& server) {
@@ -71,34 +72,15 @@ replication::node_options client_node(const client_run& run) {
 }
 
 net::task<> create_objects(const server_run* run, replication::node* node) {
-    random_values values(run->here.random());
     for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
-        const std::string value = run->wanted.has_json_values ? values.next_json(run->wanted.bytes)
-                                                              : values.next(run->wanted.bytes);
-        node->open<text_register>(std::to_string(number)).update([&](auto& state, auto& me) {
-            return state.set(me, value, node->stamp());
-        });
+        object_writer writer(*node, run->wanted, number, run->here.random());
+        writer.write(0, writer.next_payload());
+        run->seen.prepared();
         constexpr std::uint64_t objects_a_turn = 256;
         if (number % objects_a_turn == 0) {
-            co_await net::yield();
+            // Unlike yield(), a timer lets the loop serve its sockets first. So the server keeps replying.
+            co_await net::sleep_for(std::chrono::microseconds(1));
         }
-    }
-}
-
-std::runtime_error no_link_error(const replication::node_status& status, const std::string& address) {
-    const auto target = std::ranges::find(status.targets, address, &replication::target_status::address);
-    const bool has_failure = target != status.targets.end() && !target->failure.empty();
-    return std::runtime_error(fmt::format(
-        "no link to the server's node at {}: check that no firewall blocks this port (the value of "
-        "--port plus 1){}",
-        address, has_failure ? "; the last attempt failed: " + target->failure : ""));
-}
-
-net::task<> catch_up_with_server(replication::node* node) {
-    co_await node->caught_up();
-    const replication::node_status now = node->status();
-    if (now.links.empty()) {
-        throw no_link_error(now, now.targets.at(0).address);
     }
 }
 
@@ -111,20 +93,35 @@ data_folder::~data_folder() {
     std::filesystem::remove_all(path_, ignored);
 }
 
-link_bytes::link_bytes(recorder& seen, const replication::node& node) : seen_(seen) {
-    seen_.count_bytes_with([&node](sample& taken) {
-        const replication::node_status now = node.status();
-        taken.sent_bytes += now.sessions.ended_sent_bytes;
-        taken.received_bytes += now.sessions.ended_received_bytes;
-        for (const replication::link_status& link : now.links) {
-            taken.sent_bytes += link.sent_bytes;
-            taken.received_bytes += link.received_bytes;
+link_monitor::link_monitor(recorder& seen, const replication::node& node) : seen_(seen), node_(node) {
+    seen_.complete_samples_with([this](sample& taken) { complete(taken); });
+}
+
+link_monitor::~link_monitor() {
+    seen_.complete_samples_with({});
+    sample last;
+    complete(last);
+    seen_.sent(last.sent_bytes);
+    seen_.received(last.received_bytes);
+}
+
+void link_monitor::complete(sample& taken) const {
+    const replication::node_status now = node_.status();
+    taken.sent_bytes += now.sessions.ended_sent_bytes;
+    taken.received_bytes += now.sessions.ended_received_bytes;
+    for (const replication::link_status& link : now.links) {
+        taken.sent_bytes += link.sent_bytes;
+        taken.received_bytes += link.received_bytes;
+    }
+    for (const replication::target_status& target : now.targets) {
+        // If a link has worked before, its port is not blocked.
+        if (target.is_missing() && (target.node == 0 || now.sessions.sessions == 0)) {
+            taken.obstacle = fmt::format(
+                "no link to the server's node at {}: check that no firewall blocks this port (the value of "
+                "--port plus 1){}",
+                target.name, target.failure.empty() ? "" : "; the last attempt failed: " + target.failure);
         }
-    });
+    }
 }
 
-link_bytes::~link_bytes() {
-    seen_.count_bytes_with({});
-}
-
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,22 +1,20 @@
 // A Phoenix node on each side, for workloads that measure replication.
 #pragma once
 
-#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <bench/workloads/workload.hpp>
 
-#include <stdexcept>
 #include <string>
 
-namespace bench {
+namespace phoenix::bench {
 
-namespace replication = phoenix::replication;
+/// The type of the objects that say which write has arrived, if plan::type cannot (writers.hpp).
+using record_value = replication::value<std::string>;
 
-/// The objects of these workloads contain one value each.
-using text_register = phoenix::crdt::lww_register<std::string>;
-
-[[nodiscard]] replication::type_registry node_types();
+/// Returns a registry with plan::type and `record_value`.
+[[nodiscard]] replication::type_registry
+node_types(const plan& wanted, replication::durability kept = replication::durability::interval);
 
 /// Returns the address of a server's node, which listens on the server's port plus 1.
 [[nodiscard]] net::endpoint node_address(const net::endpoint& server);
@@ -29,14 +27,6 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 
 /// Creates as many objects at the server's node as `plan::objects` specifies.
 [[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* node);
-
-/// Explains why the node with this status has no link to the node at `address`.
-[[nodiscard]] std::runtime_error no_link_error(const replication::node_status& status,
-                                               const std::string& address);
-
-/// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if the server's node is
-/// unreachable.
-[[nodiscard]] net::task<> catch_up_with_server(replication::node* node);
 
 /// A new folder below the current directory. The destructor deletes the folder and its contents.
 class data_folder {
@@ -52,16 +42,20 @@ private:
     const std::string path_;
 };
 
-/// Adds the traffic on the node's links to the recorder's samples, for as long as this object exists.
-class link_bytes {
+/// Adds the traffic on the node's links to the recorder's samples. While this object exists, they also name an address
+/// at which the node has never reached a peer. Destroy it before the node.
+class link_monitor {
 public:
-    link_bytes(recorder& seen, const replication::node& node);
-    link_bytes(const link_bytes&) = delete;
-    link_bytes& operator=(const link_bytes&) = delete;
-    ~link_bytes();
+    link_monitor(recorder& seen, const replication::node& node);
+    link_monitor(const link_monitor&) = delete;
+    link_monitor& operator=(const link_monitor&) = delete;
+    ~link_monitor();
 
 private:
+    void complete(sample& taken) const;
+
     recorder& seen_;
+    const replication::node& node_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The generator splitmix64. Its state is one word, so each of thousands of connections can have its own.
 class random_values {
@@ -67,4 +67,4 @@ private:
     std::uint64_t state_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

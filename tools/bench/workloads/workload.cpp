@@ -5,10 +5,9 @@
 #include <bench/runner/control.hpp>
 
 #include <optional>
-#include <stdexcept>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 net::task<std::unique_ptr<far_side>> reach_bench_server(const plan* wanted, std::string address) {
     std::unique_ptr<controlled_server> made = co_await controlled_server::open(wanted, std::move(address));
@@ -43,16 +42,4 @@ net::task<> serve_connections(net::scope& children, server_run* run,
     }
 }
 
-const workload& find_workload(std::string_view name) {
-    std::string names;
-    for (const workload* const each : all_workloads) {
-        if (each->name == name) {
-            return *each;
-        }
-        names.append(names.empty() ? "" : ", ").append(each->name);
-    }
-    // The name is not quoted, since any stray word of the command line arrives here, even a password.
-    throw std::runtime_error("unknown workload, expected one of: " + names);
-}
-
-} // namespace bench
+} // namespace phoenix::bench

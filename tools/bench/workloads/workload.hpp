@@ -1,9 +1,10 @@
 // A workload: the messages that phoenix-bench exchanges and measures. To add a workload, define a `workload`,
-// and add it to the two lists at the end of this file.
+// and add it to the list of a `program`.
 //
 // The client runs drive(), and the server runs answer() at the same time. Both are cancelled when the test ends. They
 // use the recorder `seen` to count completed messages, latencies and traffic. A message counts only once it has arrived.
 // The client passes each worker's schedule to recorder::track(), so that messages that never arrive are measured, too.
+// A workload needs no timeouts: the client ends a test that makes no progress (client.hpp).
 #pragma once
 
 #include <phoenix/net/channel.hpp>
@@ -17,13 +18,12 @@
 #include <bench/runner/plan.hpp>
 #include <bench/runner/recorder.hpp>
 
-#include <array>
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
 
-namespace bench {
+namespace phoenix::bench {
 
 struct client_run {
     net::loop& here;
@@ -46,7 +46,8 @@ struct server_run {
     net::loop& here;
     const plan& wanted;
     recorder& seen;
-    /// The connections that the client opens with far_side::connect().
+    /// The connections that the client opens with far_side::connect(). Keep them outside the scope that runs a node: if
+    /// a workload fails, the client asks for the reason as soon as they close.
     net::channel<net::stream>& connections;
     /// The address at which the server accepts clients. Workloads with a listener of their own use the next port.
     net::endpoint listens;
@@ -95,14 +96,8 @@ struct workload {
 [[nodiscard]] net::task<> serve_connections(net::scope& children, server_run* run,
                                             net::task<> (*handler)(server_run*, net::stream));
 
-extern const workload ping_workload, stream_workload, delta_workload, cluster_workload, join_workload,
-    converge_workload, repair_workload, durable_workload, raft_workload, resp_workload;
+/// The workloads that replicate objects of plan::type.
+extern const workload delta_workload, cluster_workload, join_workload, converge_workload, repair_workload,
+    durable_workload;
 
-inline constexpr std::array all_workloads{
-    &ping_workload,     &stream_workload, &delta_workload,   &cluster_workload, &join_workload,
-    &converge_workload, &repair_workload, &durable_workload, &raft_workload,    &resp_workload};
-
-/// Throws std::runtime_error if the name is unknown. The error lists all names.
-[[nodiscard]] const workload& find_workload(std::string_view name);
-
-} // namespace bench
+} // namespace phoenix::bench

@@ -2,9 +2,10 @@
 
 #include <phoenix/net/sleep.hpp>
 
-#include <bench/workloads/random_values.hpp>
+#include <bench/workloads/object_writer.hpp>
 
-#include <algorithm>
+#include <fmt/format.h>
+
 #include <array>
 #include <charconv>
 #include <chrono>
@@ -19,57 +20,76 @@
 #include <utility>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
-/// The beginning of each value.
+/// The key of a writer's record is its number after this prefix.
+constexpr char record_prefix = '#';
+
 struct write_record {
     std::uint64_t number = 0;  ///< counts the writes to this object
     std::int64_t start_ns = 0; ///< see visible_write
-
-    [[nodiscard]] std::string to_value(random_values& values, const plan& wanted) const {
-        const std::size_t bytes = std::max<std::size_t>(wanted.bytes, sizeof *this);
-        std::string value = wanted.has_json_values ? values.next_json(bytes) : values.next(bytes);
-        std::memcpy(value.data(), this, sizeof *this);
-        return value;
-    }
-
-    [[nodiscard]] static write_record from_value(std::string_view value) {
-        if (value.size() < sizeof(write_record)) {
-            throw std::runtime_error("the server's node has written a value that is too short");
-        }
-        write_record made;
-        std::memcpy(&made, value.data(), sizeof made);
-        return made;
-    }
 };
+
+visible_write read_record(std::uint64_t writer, std::string_view value) {
+    write_record record;
+    if (value.size() < sizeof record) {
+        throw std::runtime_error(
+            fmt::format("expected the first {} bytes of the last payload from `read`, found {}",
+                        sizeof record, value.size()));
+    }
+    std::memcpy(&record, value.data(), sizeof record);
+    // Random bytes would look like years of writes, which the client would go on to count.
+    constexpr std::uint64_t number_max = std::uint64_t{1} << 44;
+    if (record.number > number_max) {
+        throw std::runtime_error("expected the start of the last payload from `read`, found other bytes");
+    }
+    return {writer, record.number, record.start_ns};
+}
 
 class writer {
 public:
     writer(server_run& run, replication::node& node, std::uint64_t number, net::monotonic_time start)
-        : run_(run), self_(node), object_(node.open<text_register>(std::to_string(number))),
-          values_(run.here.random()), times_(run.wanted, number, start) {}
+        : run_(run), node_(node), object_(node, run.wanted, number, run.here.random()),
+          times_(run.wanted, number, start) {
+        if (!run.wanted.type->read_payload) {
+            record_.emplace(node.open<record_value>(record_prefix + std::to_string(number)));
+        }
+    }
 
     [[nodiscard]] net::monotonic_time due() const noexcept { return times_.due(); }
 
-    /// Writes plan::pipeline values.
+    /// Makes plan::pipeline writes.
     void write() {
         if (!run_.wanted.is_open_loop()) {
             times_.start_at(run_.here.backend().now());
         }
         for (std::uint64_t left = run_.wanted.pipeline; left > 0; --left, times_.advance()) {
-            const write_record record{times_.number(), times_.start().time_since_epoch().count()};
-            const std::string value = record.to_value(values_, run_.wanted);
-            object_.update([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
+            write_once({times_.number(), times_.start().time_since_epoch().count()});
         }
     }
 
 private:
+    void write_once(const write_record& record) {
+        if (record_) {
+            node_.batch([&] {
+                object_.write(record.number, object_.next_payload());
+                const std::string bytes(reinterpret_cast<const char*>(&record), sizeof record);
+                record_->update([&](auto value) { value.set(bytes); });
+            });
+            return;
+        }
+        std::string payload = object_.next_payload(sizeof record);
+        std::memcpy(payload.data(), &record, sizeof record);
+        object_.write(record.number, payload);
+    }
+
     server_run& run_;
-    replication::node& self_;
-    replication::object<text_register> object_;
-    random_values values_;
+    replication::node& node_;
+    object_writer object_;
+    /// Empty if the payloads hold the records.
+    std::optional<replication::object<record_value>> record_;
     schedule times_;
 };
 
@@ -111,16 +131,27 @@ net::task<> write_when_visible(server_run* run, net::stream* client, std::vector
 
 } // namespace
 
-std::optional<visible_write> visible_write::from(const replication::change& change) {
-    const text_register* const state = change.state<text_register>();
-    if (state == nullptr || !state->value()) {
+write_detector::write_detector(const plan& wanted) : type_(*wanted.type), writers_(wanted.parallel) {}
+
+std::optional<visible_write> write_detector::see(const replication::change& change) {
+    const std::string_view key = change.object.key();
+    const bool is_record = key.starts_with(record_prefix);
+    std::uint64_t number = writers_.size();
+    std::from_chars(key.data() + (is_record ? 1 : 0), key.data() + key.size(), number);
+    if (number >= writers_.size()) {
         return std::nullopt;
     }
-    const write_record record = write_record::from_value(*state->value());
-    visible_write seen{.number = record.number, .start_ns = record.start_ns};
-    const std::string_view key = change.object.key();
-    std::from_chars(key.data(), key.data() + key.size(), seen.writer);
-    return seen;
+    if (type_.read_payload) {
+        return read_record(number, type_.read_payload(change));
+    }
+    partial_arrival& parts = writers_[number];
+    if (!is_record) {
+        parts.has_changed = true;
+    } else if (const record_value* const state = change.state<record_value>();
+               state != nullptr && !state->empty()) {
+        parts.record = read_record(number, *state->get());
+    }
+    return parts.has_changed && parts.record ? std::exchange(parts, {}).record : std::nullopt;
 }
 
 replication::node_options writing_node(const server_run& run) {
@@ -150,4 +181,4 @@ net::task<> run_writers(server_run* run, replication::node* node, net::stream* c
     co_await write_when_visible(run, client, &writers);
 }
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -67,6 +67,9 @@ const courses = {
 /// highlighted number is a pair [number, colour of the matching chart].
 function headline_of({workload, unit, totals, options, failure, sweep}, latency) {
     const units = together(...unit.split(" "));
+    if (failure && workload === "stream") {
+        return [["Failed: no data has arrived"]];
+    }
     if (failure) {
         const at_stake = options.rate ? latency.count : options.parallel * options.pipeline;
         const lost = together(in_digits(100 * totals.missing / at_stake), "%");

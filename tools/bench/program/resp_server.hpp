@@ -13,17 +13,21 @@
 
 #include <memory>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// Describes the server by its reply to INFO: program, kernel and I/O driver, as far as they are known.
 [[nodiscard]] boost::json::object describe_redis(std::string_view info);
 
 /// Returns the CPU time in a reply to INFO, in seconds, or nothing if the server does not report it.
 [[nodiscard]] std::optional<double> redis_cpu_s(std::string_view info);
+
+/// Returns the error that the user sees for an error reply.
+[[nodiscard]] std::runtime_error refusal_error(const resp_client::error_reply& reply);
 
 class redis_server final : public far_side {
 public:
@@ -59,4 +63,4 @@ private:
     std::string info_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

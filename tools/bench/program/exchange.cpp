@@ -1,4 +1,4 @@
-#include <bench/workloads/exchange.hpp>
+#include <bench/program/exchange.hpp>
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <stdexcept>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -124,4 +124,4 @@ net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all, 
                                     : exchange_over(run, peer, all, number);
 }
 
-} // namespace bench
+} // namespace phoenix::bench

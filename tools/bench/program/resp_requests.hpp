@@ -4,8 +4,8 @@
 //   request.write(request.keys.front(), 17);             // GET phoenix-bench:000000000017
 #pragma once
 
+#include <bench/program/exchange.hpp>
 #include <bench/runner/plan.hpp>
-#include <bench/workloads/exchange.hpp>
 #include <bench/workloads/random_values.hpp>
 #include <resp/client/client.hpp>
 
@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The prefix of the keys that are substituted for `__key__` in a command.
 inline constexpr std::string_view redis_key_prefix = "phoenix-bench:";
@@ -68,4 +68,4 @@ private:
     resp_client::reply_parser replies_;
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <span>
 
-namespace bench {
+namespace phoenix::bench {
 
 /// The requests of one connection, and the format of their replies.
 class requests {
@@ -39,4 +39,4 @@ public:
 [[nodiscard]] net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all,
                                    std::uint64_t number);
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,4 +1,4 @@
-#include <bench/workloads/resp_server.hpp>
+#include <bench/program/resp_server.hpp>
 
 #include <phoenix/net/error.hpp>
 
@@ -13,7 +13,7 @@
 #include <system_error>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -77,6 +77,10 @@ boost::json::object describe_redis(std::string_view info) {
     return made;
 }
 
+std::runtime_error refusal_error(const resp_client::error_reply& reply) {
+    return std::runtime_error(std::string("the server has refused a request: -") + reply.what());
+}
+
 std::optional<double> redis_cpu_s(std::string_view info) {
     const std::optional<double> user = number_in<double>(field_of(info, "used_cpu_user"));
     const std::optional<double> system = number_in<double>(field_of(info, "used_cpu_sys"));
@@ -108,7 +112,12 @@ net::task<std::optional<sample>> redis_server::take_sample(bool /*is_first*/) {
 }
 
 net::task<resp_client::connection> redis_server::log_in(net::stream socket) const {
-    return in_time(clients_.log_in(std::move(socket), address_));
+    net::task<resp_client::connection> login = clients_.log_in(std::move(socket), address_);
+    try {
+        co_return co_await in_time(std::move(login));
+    } catch (const resp_client::error_reply& e) {
+        throw refusal_error(e);
+    }
 }
 
 net::task<> redis_server::ask_info() {
@@ -125,9 +134,9 @@ net::task<> redis_server::ask_info() {
                 reply);
         }
         if (!reply.starts_with("-NOPERM") && !reply.starts_with("-ERR unknown command")) {
-            throw;
+            throw refusal_error(e);
         }
     }
 }
 
-} // namespace bench
+} // namespace phoenix::bench

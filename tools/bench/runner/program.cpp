@@ -1,12 +1,14 @@
-// phoenix-bench: measures throughput and latency between machines. See docs/guides/benchmarking.md.
+#include <bench/runner/program.hpp>
+
+#include <phoenix/bench/run.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 
-#include "options.hpp"
 #include <bench/compare/compare.hpp>
+#include <bench/options.hpp>
 #include <bench/report/report.hpp>
 #include <bench/report/terminal.hpp>
 #include <bench/report/text.hpp>
@@ -15,11 +17,12 @@
 #include <bench/runner/server.hpp>
 #include <bench/runner/sweep.hpp>
 #include <bench/workloads/workload.hpp>
-#include <resp/server/descriptor_limit.hpp>
 
 #include <boost/json/serialize.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <csignal>
 #include <exception>
 #include <filesystem>
@@ -33,14 +36,25 @@
 #include <utility>
 #include <vector>
 
+#include <fcntl.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
+namespace phoenix::bench {
+
 namespace {
 
-using namespace bench;
+/// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could get the descriptor of
+/// that stream, and receive its output.
+void keep_standard_streams() noexcept {
+    int opened = 0;
+    while (opened >= 0 && opened <= STDERR_FILENO) {
+        opened = ::open("/dev/null", O_RDWR);
+    }
+    ::close(opened);
+}
 
-net::task<> serve_tests(const command* wanted) {
+net::task<> serve_tests(const program* self, const command* wanted) {
     net::loop& here = co_await net::this_loop();
     const net::endpoint address = net::endpoint::parse(wanted->address);
     std::optional<net::listener> door;
@@ -58,9 +72,11 @@ net::task<> serve_tests(const command* wanted) {
         throw std::runtime_error("--port: expected a free port, found a program that already listens at " +
                                  address.to_string());
     }
-    std::cout << "phoenix-bench " PHOENIX_VERSION_STRING " listens at " << door->local_endpoint().to_string()
-              << std::endl;
-    test_server tests(here, door->local_endpoint(), std::cout, boot_id(), wanted->wanted.credentials);
+    const net::endpoint listens = door->local_endpoint();
+    std::cout << program_invocation_short_name << " listens at " << listens.to_string()
+              << ", and its nodes use the next port: allow the TCP ports " << listens.port() << " and "
+              << listens.port() + 1 << std::endl;
+    test_server tests(here, *self, listens, std::cout, wanted->wanted.credentials);
     const auto talk = std::bind_front(&test_server::talk, &tests);
     co_await net::serve(*door, talk);
 }
@@ -126,7 +142,7 @@ auto run_unless_interrupted(net::loop& here, net::task<Result> work, test_order&
     return std::get<0>(std::move(done));
 }
 
-void run_client(net::loop& here, const command& wanted) {
+void run_client(net::loop& here, const program& self, const command& wanted) {
     if (!wanted.report.empty()) {
         require_writable(wanted.report);
     }
@@ -138,7 +154,7 @@ void run_client(net::loop& here, const command& wanted) {
     terminal shown(std::cout, ::isatty(STDOUT_FILENO) == 1);
     observer nobody;
     observer* const seen = wanted.as_json ? &nobody : &shown;
-    test_order order{find_workload(wanted.wanted.workload), wanted.wanted, wanted.address, wanted.interval_s};
+    test_order order{self.find(wanted.wanted.workload), wanted.wanted, wanted.address, wanted.interval_s};
     if (wanted.p99_limit) {
         sweep steps(*wanted.p99_limit);
         run_unless_interrupted(here, run_sweep(&order, &steps, seen), order);
@@ -151,7 +167,7 @@ void run_client(net::loop& here, const command& wanted) {
     }
 }
 
-int run_program(const command& wanted) {
+int run_command(const program& self, const command& wanted) {
     if (wanted.what == action::compare) {
         compare_files(wanted.files, wanted.as_json, std::cout);
         flush_output(std::cout);
@@ -169,24 +185,47 @@ int run_program(const command& wanted) {
     options.log.level = net::log_level::error;
     net::loop here(options);
     if (wanted.what == action::measure) {
-        run_client(here, wanted);
+        run_client(here, self, wanted);
         return 0;
     }
-    here.run(net::when_any(serve_tests(&wanted), net::until_signal()));
+    here.run(net::when_any(serve_tests(&self, &wanted), net::until_signal()));
     return 0;
 }
 
 } // namespace
 
-int main(int argc, char** argv) try {
-    resp::keep_standard_streams();
-    const parsed_command parsed = parse_command(argc, argv);
-    if (parsed.exit_code) {
-        return *parsed.exit_code;
-    }
-    return run_program(parsed.wanted);
-} catch (const std::exception& error) {
-
-    std::cerr << "phoenix-bench: " << error.what() << '\n';
-    return 1;
+bool program::has(std::string_view name) const noexcept {
+    return std::ranges::find(workloads, name, &workload::name) != workloads.end();
 }
+
+const workload& program::find(std::string_view name) const {
+    std::string names;
+    for (const workload* const each : workloads) {
+        if (each->name == name) {
+            return *each;
+        }
+        names.append(names.empty() ? "" : ", ").append(each->name);
+    }
+    // The name is not quoted, since any stray word of the command line arrives here, even a password.
+    throw std::runtime_error("unknown workload, expected one of: " + names);
+}
+
+int run_program(const program& self, int argc, char** argv) {
+    try {
+        keep_standard_streams();
+        const parsed_command parsed = parse_command(self, argc, argv);
+        return parsed.exit_code ? *parsed.exit_code : run_command(self, parsed.wanted);
+    } catch (const std::exception& error) {
+        std::cerr << program_invocation_short_name << ": " << error.what() << '\n';
+        return 1;
+    }
+}
+
+int detail::run_erased(int argc, char** argv, const erased_type& type) {
+    const program self{type,
+                       {&delta_workload, &cluster_workload, &join_workload, &converge_workload,
+                        &repair_workload, &durable_workload}};
+    return run_program(self, argc, argv);
+}
+
+} // namespace phoenix::bench

@@ -1,4 +1,4 @@
-#include <bench/workloads/resp_requests.hpp>
+#include <bench/program/resp_requests.hpp>
 
 #include <boost/algorithm/string/replace.hpp>
 
@@ -8,7 +8,7 @@
 #include <stdexcept>
 #include <utility>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -108,4 +108,4 @@ std::span<const std::byte> redis_requests::next() {
     return std::as_bytes(std::span(made.bytes));
 }
 
-} // namespace bench
+} // namespace phoenix::bench

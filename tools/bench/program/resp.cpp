@@ -6,12 +6,12 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 
-#include <bench/workloads/exchange.hpp>
-#include <bench/workloads/resp_requests.hpp>
-#include <bench/workloads/resp_server.hpp>
+#include <bench/program/exchange.hpp>
+#include <bench/program/resp_requests.hpp>
+#include <bench/program/resp_server.hpp>
+#include <bench/program/workloads.hpp>
 #include <bench/workloads/workload.hpp>
 
-#include <boost/algorithm/string/predicate.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,11 +19,14 @@
 #include <exception>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
 
-namespace bench {
+#include <strings.h>
+
+namespace phoenix::bench {
 
 namespace {
 
@@ -65,6 +68,7 @@ net::task<> run_for_all_keys(client_run* test, std::string command) {
                 throw std::runtime_error("the server has closed a connection");
             }
             (void)replies.count(data);
+            test->seen.prepared();
         }
     }
 }
@@ -114,8 +118,10 @@ net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
 /// True if the first command is a read. In that case, the keys must be written before the test.
 bool reads_first(const plan& wanted) {
     const std::string& first = wanted.commands.front();
-    return boost::algorithm::istarts_with(first, "GET __key__") ||
-           boost::algorithm::istarts_with(first, "MGET __key__");
+    const auto starts_with = [&](std::string_view start) {
+        return ::strncasecmp(first.c_str(), start.data(), start.size()) == 0;
+    };
+    return starts_with("GET __key__") || starts_with("MGET __key__");
 }
 
 net::task<> request_on_all_connections(net::scope& children, redis_run* run) {
@@ -134,6 +140,8 @@ net::task<> drive_redis(client_run* test) {
     std::exception_ptr failure;
     try {
         co_await net::with_scope(&request_on_all_connections, &run);
+    } catch (const resp_client::error_reply& e) {
+        failure = std::make_exception_ptr(refusal_error(e));
     } catch (...) {
         failure = std::current_exception();
     }
@@ -154,7 +162,13 @@ net::task<std::unique_ptr<far_side>> reach_resp(const plan* wanted, std::string 
     for (const std::string& each : wanted->commands) {
         (void)request_text(each, 0);
     }
-    return redis_server::open(std::move(address), wanted->login);
+    const login_settings& login = wanted->login;
+    return redis_server::open(std::move(address), {.password_file = login.password_file,
+                                                   .uses_tls = login.uses_tls,
+                                                   .authority_file = login.authority_file,
+                                                   .certificate_file = login.certificate_file,
+                                                   .key_file = login.key_file,
+                                                   .server_name = login.server_name});
 }
 
 } // namespace
@@ -168,4 +182,4 @@ constinit const workload resp_workload{
     .reach = &reach_resp,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -4,6 +4,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include <bench/program/workloads.hpp>
 #include <bench/runner/schedule.hpp>
 #include <bench/workloads/random_values.hpp>
 #include <bench/workloads/workload.hpp>
@@ -13,7 +14,7 @@
 #include <stdexcept>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -79,4 +80,4 @@ constinit const workload stream_workload{
     .answer = [](server_run* run) { return net::with_scope(&serve_connections, run, &answer_one_stream); },
 };
 
-} // namespace bench
+} // namespace phoenix::bench

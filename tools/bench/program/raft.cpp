@@ -1,10 +1,11 @@
 // The workload `raft`: each command is complete when both nodes have agreed on it. The client's node leads the group.
 //
 // Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
-#include <bench/workloads/raft.hpp>
-
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
+#include <bench/program/workloads.hpp>
+#include <bench/runner/control.hpp>
 #include <bench/runner/plan.hpp>
 #include <bench/workloads/peer_node.hpp>
 #include <bench/workloads/random_values.hpp>
@@ -15,7 +16,7 @@
 #include <stdexcept>
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -54,8 +55,7 @@ private:
     raft::group group_;
 };
 
-} // namespace
-
+/// Proposes commands of random bytes as client `number`, until it is cancelled.
 net::task<> propose_commands(raft::group* group, const plan* wanted, recorder* seen, std::uint64_t number) {
     net::loop& here = co_await net::this_loop();
     random_values values(here.random());
@@ -66,17 +66,16 @@ net::task<> propose_commands(raft::group* group, const plan* wanted, recorder* s
         co_await until_due(&times, seen);
         const replication::result<raft::receipt> found = co_await group->propose(command);
         if (!found.is_ok()) {
-            throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
+            throw std::runtime_error("the nodes did not agree on a command: " + found.reason + "; " +
+                                     stall_advice(*wanted));
         }
         seen->finish(times, here.backend().now());
     }
 }
 
-namespace {
-
 net::task<> lead(net::scope& children, client_run* run, member* self) {
     children.spawn(self->node().run());
-    co_await catch_up_with_server(&self->node());
+    co_await self->node().caught_up();
     co_await self->group().bootstrap();
     co_await self->group().add_member(1);
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
@@ -89,13 +88,13 @@ net::task<> lead(net::scope& children, client_run* run, member* self) {
 net::task<> drive_raft(client_run* run) {
     const net::stream server = co_await run->server.connect();
     member self(run->here, client_node(*run));
-    const link_bytes counted(run->seen, self.node());
+    const link_monitor counted(run->seen, self.node());
     co_await net::with_scope(&lead, run, &self);
 }
 
 net::task<> answer_raft(server_run* run) {
     member self(run->here, server_node(*run));
-    const link_bytes counted(run->seen, self.node());
+    const link_monitor counted(run->seen, self.node());
     co_await self.node().run();
 }
 
@@ -111,4 +110,4 @@ constinit const workload raft_workload{
     .answer = &answer_raft,
 };
 
-} // namespace bench
+} // namespace phoenix::bench

@@ -1,13 +1,14 @@
 // The workload `ping`: messages that the server sends back.
 #include <phoenix/net/with_scope.hpp>
 
-#include <bench/workloads/exchange.hpp>
+#include <bench/program/exchange.hpp>
+#include <bench/program/workloads.hpp>
 #include <bench/workloads/random_values.hpp>
 #include <bench/workloads/workload.hpp>
 
 #include <vector>
 
-namespace bench {
+namespace phoenix::bench {
 
 namespace {
 
@@ -71,4 +72,4 @@ constinit const workload ping_workload{
     .answer = [](server_run* run) { return net::with_scope(&serve_connections, run, &send_back); },
 };
 
-} // namespace bench
+} // namespace phoenix::bench
