@@ -19,7 +19,7 @@ FRONT_PAGE_WORDS_MAX = 700
 # The sources that pages may quote. The examples are run from tests/examples and tests/simulation.
 QUOTABLE = re.compile(
     r"tests/(guides|net/foreign)/.*\.[ch]pp"
-    r"|examples/[\w-]+/(agent|all-cores|custom-state|discover|echo|embed-node|hits|gateway|presence|rpc|session-store"
+    r"|examples/[\w-]+/(agent|all-cores|bench-mine|custom-state|discover|echo|embed-node|hits|gateway|presence|rpc|session-store"
     r"|simulate-mine)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
