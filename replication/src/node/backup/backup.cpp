@@ -178,7 +178,10 @@ net::task<> backup_run::save_ordinary_objects() {
     const std::string no_keyspace;
     const shard_id ordinary;
     co_await out_.begin_shard(no_keyspace, ordinary);
-    for (detail::shard_export pass(copy, copy.self().node, core_.loop().now()); !pass.is_done();) {
+    const node_id self = copy.self().node;
+    const scope_exit resume_collection([&] { copy.pause_collection(self, core_.loop().now()); });
+    const net::nanoseconds stall_max = std::chrono::minutes(1);
+    for (detail::shard_export pass(copy, self, core_.loop().now(), stall_max); !pass.is_done();) {
         if (!pass.is_valid(copy, core_.loop().now())) {
             throw_error(errc::unavailable, "writing a backup: the node has begun to reload its data, or the "
                                            "backup's disk has stalled");

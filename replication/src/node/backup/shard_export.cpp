@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <memory>
 #include <string_view>
 
@@ -20,8 +19,6 @@ constexpr std::size_t export_piece_bytes = 2 * export_chunk_bytes;
 constexpr std::size_t export_visits_max = 4096;
 /// An object that takes more memory is sliced, even if it has few entries.
 constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
-/// A caller that has died keeps the copy from collecting garbage for this long.
-constexpr net::nanoseconds export_pause_max = std::chrono::minutes(1);
 
 [[nodiscard]] bool is_exported_in_slices(const stored_object& object) {
     return !object.is_packed() && (object.is_large(crdt::slice_purpose::transfer) ||
@@ -30,8 +27,8 @@ constexpr net::nanoseconds export_pause_max = std::chrono::minutes(1);
 
 } // namespace
 
-shard_export::shard_export(shard& copy, node_id caller, net::monotonic_time now)
-    : copy_(copy.self()), caller_(caller), valid_until_(net::later(now, export_pause_max)),
+shard_export::shard_export(shard& copy, node_id caller, net::monotonic_time now, net::nanoseconds pause_max)
+    : copy_(copy.self()), caller_(caller), pause_max_(pause_max), valid_until_(net::later(now, pause_max)),
       end_(copy.objects().indices()) {}
 
 bool shard_export::is_valid(const shard& copy, net::monotonic_time now) const noexcept {
@@ -53,7 +50,7 @@ std::vector<std::byte> shard_export::next(shard& copy, net::monotonic_time now) 
         summary_.write(item);
         return item.take();
     }
-    valid_until_ = net::later(now, export_pause_max);
+    valid_until_ = net::later(now, pause_max_);
     copy.pause_collection(caller_, valid_until_);
     if (returned_ == chunk_.size()) {
         fill_chunk(copy.objects());

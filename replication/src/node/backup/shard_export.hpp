@@ -26,8 +26,9 @@ namespace phoenix::replication::detail {
 
 class shard_export {
 public:
-    /// `caller` is the node that writes the backup. It has one pass at a time.
-    shard_export(shard& copy, node_id caller, net::monotonic_time now);
+    /// `caller` is the node that writes the backup. It has one pass at a time. The copy collects no garbage for
+    /// `pause_max` after each item, even if the caller has died or has gone on with another copy.
+    shard_export(shard& copy, node_id caller, net::monotonic_time now, net::nanoseconds pause_max);
 
     /// False if this is another copy, if it has been reloaded, or if the caller has paused for so long that garbage
     /// collection has resumed. The items so far are then void.
@@ -45,6 +46,7 @@ private:
 
     crdt::replica_id copy_;
     node_id caller_;
+    net::nanoseconds pause_max_;
     net::monotonic_time valid_until_;
     /// The index of the next object. Those from `end_` on were created after the pass began.
     std::size_t index_ = 0;

@@ -13,6 +13,8 @@ namespace {
 constexpr int backup_passes_max = 4;
 /// A slow request is repeated at another replica, which does not have the pass. So one such answer means little.
 constexpr int backup_misses_max = 3;
+/// A repeated request begins passes that nobody ends, so they must expire soon. A caller that stalls begins anew.
+constexpr net::nanoseconds backup_pause_max = 2 * backup_timeout;
 
 } // namespace
 
@@ -91,7 +93,7 @@ operation_effect keyspace_backup::serve(const operation_call& input) {
     };
     auto found = passes_.find(request.caller);
     if (request.item == 0 && (found == passes_.end() || found->second.number != request.pass)) {
-        served_pass begun{request.pass, shard_export(*copy, request.caller, loop_.now())};
+        served_pass begun{request.pass, shard_export(*copy, request.caller, loop_.now(), backup_pause_max)};
         take_item(begun);
         found = passes_.insert_or_assign(request.caller, std::move(begun)).first;
     }
