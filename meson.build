@@ -41,8 +41,8 @@ foreach name, header : {'asio': 'asio.hpp', 'fmt': 'fmt/format.h', 'libxxhash': 
     headers += {name: declare_dependency()}
   endif
 endforeach
-# In its usual namespace, the linker would merge this copy of fmt with the program's.
-add_project_arguments('-Dfmt=phoenix_fmt', language: 'cpp')
+# In their usual namespaces, the linker would merge these copies of fmt, CLI11 and toml++ with the program's.
+add_project_arguments('-Dfmt=phoenix_fmt', '-DCLI=phoenix_cli', '-Dtoml=phoenix_toml', language: 'cpp')
 # Asio 1.22 does not detect that clang supports coroutines with libstdc++.
 add_project_arguments('-DASIO_HAS_CO_AWAIT=1', language: 'cpp')
 threads = dependency('threads')
@@ -104,6 +104,9 @@ endforeach
 if has_cli11
   meson.override_dependency('phoenix_sim_runner', phoenix_sim_runner_dep)
 endif
+if has_daemon
+  meson.override_dependency('phoenix_daemon', phoenix_daemon_dep)
+endif
 if has_programs
   subdir('tools')
   subdir('examples')
@@ -141,6 +144,10 @@ pkgconfig.generate(phoenix_crdt, description: 'Phoenix: replicated data types')
 pkgconfig.generate(name: 'phoenix_replication', version: meson.project_version(),
   libraries: [replication_parts, phoenix_node, phoenix_tls, phoenix_codec, phoenix_crdt, '-Wl,--gc-sections'],
   description: 'Phoenix: nodes that replicate typed state')
+if has_daemon
+  pkgconfig.generate(phoenix_daemon, requires: 'phoenix_replication',
+    description: 'Phoenix: flags, probes, metrics and administration for a daemon')
+endif
 if has_programs
   pkgconfig.generate(bench_library, requires: 'phoenix_replication', description: 'Phoenix: benchmarks of your own types')
 endif

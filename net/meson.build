@@ -44,7 +44,7 @@ if has_cli11
     runner_sources += 'src/sim/runner' / source
   endforeach
   phoenix_sim_runner = library('phoenix_sim_runner', runner_sources,
-    dependencies: [own_private, phoenix_net_sim_dep, headers['CLI11']], cpp_args: '-DCLI=phoenix_cli',
+    dependencies: [own_private, phoenix_net_sim_dep, headers['CLI11']],
     version: meson.project_version(), soversion: soversion, override_options: batches,
     install: true, install_rpath: library_rpath)
   phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_sim_dep)

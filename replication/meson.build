@@ -20,7 +20,7 @@ foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', '
     endforeach
   endforeach
   part_library = library('phoenix_' + part, part_sources, dependencies: [own_private, phoenix_node_dep],
-    cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
+    cpp_args: part in ['admin', 'agents'] ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
     link_with: part in ['agents', 'keyspace', 'pubsub'] ? replication_parts : [],
     override_options: part in ['client', 'pubsub'] ? [] : batches, # see SKIP_UNITY_BUILD_INCLUSION in CMakeLists.txt
     version: meson.project_version(), soversion: soversion,
@@ -30,3 +30,17 @@ endforeach
 # On phoenix_node_dep, Meson would repeat this flag in the pkg-config file for each path through the parts.
 phoenix_replication_dep = declare_dependency(link_with: replication_parts, link_args: '-Wl,--gc-sections',
   dependencies: phoenix_node_dep)
+
+has_daemon = has_cli11 and 'tomlplusplus' in headers
+if has_daemon
+  daemon_sources = [configure_file(input: 'src/daemon/page/page.cpp.in', output: 'status_page_html.cpp',
+    configuration: {'page_html': fs.read('src/daemon/page/page.html')})]
+  foreach source : fs.read('src/daemon/sources.txt').split()
+    daemon_sources += 'src/daemon' / source
+  endforeach
+  phoenix_daemon = library('phoenix_daemon', daemon_sources,
+    dependencies: [own_private, phoenix_replication_dep, headers['CLI11'], headers['tomlplusplus'], libcrypto, dependency('zlib')],
+    version: meson.project_version(), soversion: soversion, override_options: batches,
+    install: true, install_rpath: library_rpath)
+  phoenix_daemon_dep = declare_dependency(link_with: phoenix_daemon, dependencies: phoenix_replication_dep)
+endif

@@ -1,13 +1,9 @@
 """Builds Phoenix and demonstrates it.
 
-  scripts/demo [--stay]   starts three peers, which are servers for Redis clients. They count the words of three texts:
-                          the first with a writer at each peer, the second while one peer is isolated, and the third
-                          while one peer is killed. --stay keeps the peers running for redis-cli, and prints
-                          the address of their status page
+  scripts/demo [--stay]   starts three nodes of examples/peer/catalog.cpp, a service catalog. They show delta batches
+                          through a partition and a crash, a Raft election, and a Merkle exchange that repairs a
+                          damaged copy. The script checks each result, and fails if one is wrong
   scripts/demo net        exchanges messages between two event loops, one on io_uring and one on Asio
-
-After each step, the first demo compares the content of the peers with its own count of the words, and fails if they
-differ.
 """
 
 import argparse
@@ -17,32 +13,47 @@ import sys
 from pathlib import Path
 
 from peers.processes import ROOT, Failed, build
-from peers.words import demonstrate
+from peers.story import demonstrate
 
-# Build target, and path of the program in the build folder.
-PROGRAMS = {"peers": ("phoenix-peer", "tools/resp/phoenix-peer"), "net": ("example_echo-demo", "examples/echo-demo")}
+# The build targets of each demo, with the paths of their programs in a build folder.
+PROGRAMS = {"peers": {"example_catalog": "examples/catalog", "phoenix-admin": "tools/admin/phoenix-admin"},
+            "net": {"example_echo-demo": "examples/echo-demo"}}
+QUICK = ROOT / "build/quick"
 
 
 def arguments():
     parser = argparse.ArgumentParser(prog="scripts/demo", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("what", nargs="?", choices=PROGRAMS, default="peers")
-    parser.add_argument("--stay", action="store_true", help="keep the peers running until Ctrl-C")
-    parser.add_argument("--program", metavar="FILE", type=Path, help="run this program instead of building one")
+    parser.add_argument("--stay", action="store_true", help="keep the nodes running until Ctrl-C, and print the address "
+                        "of their status page and some commands to try")
+    parser.add_argument("--program", metavar="FILE", type=Path, help="build nothing, and use the programs of the build "
+                        "or the installation that has FILE. Examples are not installed, so they then come from "
+                        "build/quick")
     return parser.parse_args()
+
+
+def find_built(path, known):
+    """Returns the program that has `path` in a build folder, and belongs to the same build as the program `known`."""
+    candidates = [known.with_name(Path(path).name), *(folder / path for folder in known.parents[:3]), QUICK / path]
+    for each in candidates:
+        if each.is_file():
+            return each
+    raise Failed(f"expected {path} in the build of {known}, or in {QUICK}: build it, or leave out --program")
 
 
 def main():
     given = arguments()
-    target, name = PROGRAMS[given.what]
-    program = given.program
-    if program is None:
+    targets = PROGRAMS[given.what]
+    if given.program is None:
         # scripts/test builds on these libraries. The demo does without the dependencies of the tests.
-        build(target, Path(name).name, "quick", "-DPHOENIX_TESTS=OFF")
-        program = ROOT / "build" / "quick" / name
+        build(" ".join(targets), "the demo", "quick", "-DPHOENIX_TESTS=OFF")
+        programs = [QUICK / path for path in targets.values()]
+    else:
+        programs = [find_built(path, given.program.resolve(strict=True)) for path in targets.values()]
     if given.what == "net":
-        return subprocess.run([program]).returncode
-    demonstrate(program.resolve(), given.stay)
+        return subprocess.run(programs).returncode
+    demonstrate(*programs, given.stay)
     return 0
 
 

@@ -1,4 +1,4 @@
-tool_headers = include_directories('.')
+tool_headers = include_directories('.', '../replication/src')
 subdir('resp')
 subdir('resp/client')
 subdir('bench')

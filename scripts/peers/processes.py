@@ -26,10 +26,11 @@ class Delayed(Failed):
 
 
 def build(target, what, preset="release", *options):
-    """Builds a program with a preset of CMake; `what` names it. Shows the progress on standard error."""
+    """Builds targets, which spaces separate, with a preset of CMake; `what` names them. Shows the progress on standard
+    error."""
     for step in (["scripts/install-dependencies", "demo" if preset == "quick" else "tests"],
                  ["cmake", "--preset", preset, "-DPHOENIX_EXAMPLES=ON", "--log-level=WARNING", *options],
-                 ["cmake", "--build", "--preset", preset, "--target", target]):
+                 ["cmake", "--build", "--preset", preset, "--target", *target.split()]):
         if subprocess.run(step, cwd=ROOT, stdout=sys.stderr).returncode != 0:
             raise Failed(f"{what} could not be built: {' '.join(step)} failed")
 
@@ -230,15 +231,12 @@ class Cluster:
         self.peers.append(made)
         return made
 
-    def mesh(self, drivers, resp_ports=None, http_ports=(), **more):
-        """Starts peers that all dial each other, and waits until they are ready. `http_ports` are for --metrics."""
+    def mesh(self, drivers, resp_ports=None, **more):
+        """Starts peers that all dial each other, and waits until they are ready."""
         ports = free_ports(len(drivers))
         for place, driver in enumerate(drivers):
             self.add(place + 1, ports[place], ports[:place] + ports[place + 1:], driver,
                      resp_ports[place] if resp_ports else None, **more)
-        for peer, port in zip(self.peers, http_ports):
-            peer.metrics = port
-            peer.command += ["--metrics", f"{HOST}:{port}"]
         return self.start()
 
     def start(self):

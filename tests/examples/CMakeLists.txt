@@ -24,6 +24,8 @@ foreach(judge IN ITEMS python_peer python_types python_keys)
     "$<TARGET_FILE:phoenix-peer>" --short)
   set_tests_properties(examples/${judge} PROPERTIES SKIP_RETURN_CODE 77)
 endforeach()
+phoenix_command_test(examples/demo "${Python3_EXECUTABLE}" -B scripts/demo.py --program "$<TARGET_FILE:example_catalog>")
+set_tests_properties(examples/demo PROPERTIES COST 10)
 if(TARGET example_gateway)
   phoenix_command_test(examples/gateway_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/gateway_example.py"
     "$<TARGET_FILE:example_gateway>")

@@ -10,11 +10,13 @@ foreach judge : ['python_peer', 'python_types', 'python_keys']
 endforeach
 test('examples/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
   timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
-    example_programs['custom-state'], example_programs['echo']])
+    example_programs['custom-state'], example_programs['echo'], example_programs['roster'], phoenix_admin])
 test('examples/optional_parts', python, args: ['-B', files('optional_parts.py'), phoenix_peer, example_programs['rpc']],
   suite: 'peers')
 test('examples/session_store_example', python,
   args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
+test('examples/demo', python, args: ['-B', files('../../scripts/demo.py'), '--program', example_programs['catalog']],
+  timeout: 300, suite: 'peers', depends: phoenix_admin)
 if 'gateway' in example_programs
   test('examples/gateway_example', python, args: ['-B', files('gateway_example.py'), example_programs['gateway']], timeout: 300, suite: 'peers')
 endif

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""The examples hits, rpc, embed-node, custom-state, echo, all-cores and discover behave as the documents say.
+"""The examples hits, rpc, embed-node, custom-state, echo, all-cores, roster and discover behave as the documents
+say.
 
   quoted_examples.py HITS
 
 The other programs are in the folder of HITS.
 """
 
+import json
 import os
 import shutil
 import signal
@@ -18,7 +20,7 @@ from pathlib import Path
 
 import search_path  # noqa: F401
 from judge import expect, say
-from peers.processes import ENDS_WITH_US, HOST, free_ports
+from peers.processes import ENDS_WITH_US, HOST, Cluster, free_ports, within
 
 
 @contextmanager
@@ -110,6 +112,19 @@ def all_cores_uses_each_loop_and_stops():
         expect(server.wait() == 0, f"expected the exit status 0, found {server.returncode}")
 
 
+def roster_shows_its_struct():
+    address = f"{HOST}:{free_ports(1)[0]}"
+    admin = Path(sys.argv[1]).parents[1] / "tools/admin/phoenix-admin"
+    with Cluster("") as cluster:
+        access = ("--cluster", "tea", "--secret-file", cluster.secret_file)
+        with running("roster", "--id", 1, "--listen", address, *access, "--room", "kitchen", "--floor", 3) as daemon:
+            get = [admin, "get", "roster", address, *access]
+            shown = within(60, lambda: subprocess.run(get, capture_output=True).stdout, "the roster")
+            expect(json.loads(shown)["value"] == {"1": {"room": "kitchen", "floor": 3}}, f"expected an entry, found {shown}")
+            daemon.terminate()
+            expect(daemon.wait() == 0, f"expected the exit status 0, found {daemon.returncode}")
+
+
 def discover_finds_other_machines():
     """Two network namespaces with a link between them, and no default route."""
     if not shutil.which("ip") or subprocess.run(["unshare", "-n", "true"], capture_output=True).returncode != 0:
@@ -134,4 +149,5 @@ if __name__ == "__main__":
     echo_returns_its_input()
     echo_takes_its_socket_from_systemd()
     all_cores_uses_each_loop_and_stops()
+    roster_shows_its_struct()
     discover_finds_other_machines()

@@ -1,2 +1,2 @@
 set_directory_properties(PROPERTIES INCLUDE_DIRECTORIES "")
-phoenix_boost_tests(guides phoenix::replication phoenix::net_sim)
+phoenix_boost_tests(guides phoenix::daemon phoenix::net_sim)

@@ -43,9 +43,11 @@ ALLOWED = {
     "net/*/asio/*": ("clock", "random"),
     "net/src/kernel/machine.*": ("clock", "random"),
     "net/src/kernel/worker_pool.cpp": ("thread",),
+    "replication/src/daemon/*": ("clock", "thread"),
     "replication/src/threads/*": ("clock", "thread"),
     "replication/include/*/node_thread.hpp": ("clock", "thread"),
     "replication/include/*/detail/job.hpp": ("thread",),
+    "replication/include/*/detail/waiting_room.hpp": ("address order",), # its set has an order of its own
 }
 
 COMPILED = {kind: [re.compile(pattern) for pattern in patterns] for kind, patterns in RULES.items()}

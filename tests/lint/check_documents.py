@@ -19,8 +19,8 @@ FRONT_PAGE_WORDS_MAX = 700
 # The sources that pages may quote. The examples are run from tests/examples and tests/simulation.
 QUOTABLE = re.compile(
     r"tests/(guides|net/foreign)/.*\.[ch]pp"
-    r"|examples/[\w-]+/(agent|all-cores|bench-mine|custom-state|discover|echo|embed-node|hits|gateway|presence|rpc|session-store"
-    r"|simulate-mine)\.cpp")
+    r"|examples/[\w-]+/(agent|all-cores|bench-mine|catalog|custom-state|discover|echo|embed-node|hits|gateway|presence"
+    r"|roster|rpc|session-store|simulate-mine)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
 FENCED = re.compile(r"^ *```(?P<language>\S*)[^\n]*\n(?P<code>.*?)^ *```$", re.DOTALL | re.MULTILINE)
@@ -56,8 +56,8 @@ def unindented(code):
 
 def check_page(root, path, sources):
     text = tree.read(root, path)
-    if path == "README.md" and (words := len(text.split())) > FRONT_PAGE_WORDS_MAX:
-        yield tree.Finding(path, 1, f"expected at most {FRONT_PAGE_WORDS_MAX} words, found {words}")
+    if path == "README.md" and (words := len(without(FENCED, text).split())) > FRONT_PAGE_WORDS_MAX:
+        yield tree.Finding(path, 1, f"expected at most {FRONT_PAGE_WORDS_MAX} words beside the code, found {words}")
     for link in LINK.finditer(without(r"`[^`\n]*`", without(FENCED, text))):
         target = path + link[1] if link[1].startswith("#") else posixpath.join(posixpath.dirname(path), link[1])
         yield from check_target(root, posixpath.normpath(target), path, tree.line_of(text, link.start()))

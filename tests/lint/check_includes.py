@@ -1,7 +1,7 @@
 """The include law: which headers the files of each folder may include.
 
 A library has its public headers in include/, as <phoenix/...>, and its private ones in src/, as "folder/name.hpp". The
-build shows src/ only to the library itself and to the tests. This law adds what a compiler cannot know:
+build shows src/ only to the library itself, the tools and the tests. This law adds what a compiler cannot know:
 
 - net, crdt and codec do not include each other, and a folder of replication/src includes only those below it.
 - Public headers include no private ones. Examples include only supported headers: none of a detail/
@@ -38,7 +38,7 @@ LAYERS = (
     ("keyspace",),
     ("agents", "admin"),
     ("node",),
-    ("threads",),
+    ("threads", "daemon"),
 )
 # Headers of other libraries, each with the only folder of net that may include them.
 SYSTEM = (
@@ -73,7 +73,7 @@ def resolve(path, kind, name, known):
     here = path.split("/")[0]
     choices = [f"{here}/src/{name}"] if here in tree.FLOORS else [
         posixpath.normpath(posixpath.join(posixpath.dirname(path), name)),
-        *(f"{library}/src/{name}" for library in tree.FLOORS if here == "tests")]
+        *(f"{library}/src/{name}" for library in tree.FLOORS if here in ("tests", "tools"))]
     return next((choice for choice in choices if choice in known), choices[0])
 
 

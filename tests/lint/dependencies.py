@@ -4,16 +4,11 @@ import os
 import pty
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "scripts"))
-
-from peers.words import texts  # noqa: E402
-
 SCRIPT = ROOT / "scripts/install-dependencies"
 # The compiler lacks the headers that match $LACKS, until apt-get has installed something.
 PROGRAMS = {
@@ -61,9 +56,6 @@ class Dependencies(unittest.TestCase):
 
     def test_the_demo_needs_no_library_of_the_tests(self):
         self.assertEqual([run(use, "--check", LACKS="rapidcheck").returncode for use in ("demo", "tests")], [0, 1])
-
-    def test_the_demo_reads_only_files_of_the_repository(self):
-        self.assertEqual([name for name, _ in texts() if Path(name).is_absolute() or not (ROOT / name).is_file()], [])
 
     def test_continuous_integration_requires_the_optional_packages(self):
         self.assertRegex(run("all", "--check", LACKS="snappy").stderr, r"missing or too old.*\n +libsnappy-dev patch ")

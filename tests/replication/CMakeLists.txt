@@ -1,4 +1,4 @@
-phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL OpenSSL::Crypto ZLIB::ZLIB
+phoenix_boost_tests(replication phoenix::daemon OpenSSL::SSL OpenSSL::Crypto ZLIB::ZLIB
   phoenix_flatbuffers phoenix::net_sim)
 target_sources(phoenix_tests_replication PRIVATE ../net/test_authority.cpp ../support/test_cluster.cpp)
 # A single batch would need too much memory.

@@ -11,16 +11,29 @@ from peers.processes import HOST, free_ports, within
 from peers.resp import ReplyError, encode
 
 
+def access_to(peer):
+    """Returns the flags with which phoenix-admin is admitted by a peer."""
+    return [word for flag in ("--cluster", "--secret-file") for word in (flag, peer.command[peer.command.index(flag) + 1])]
+
+
 class Admin:
     def __init__(self, given):
         self.program = judge.program_beside(given.program, "admin")
 
+    def command(self, *words, at=None):
+        """`at` is a peer, or a list of peers."""
+        peers = at if isinstance(at, (list, tuple)) else [at] if at else []
+        return [self.program, *map(str, words), *(f"{HOST}:{peer.listen}" for peer in peers), *(access_to(peers[0]) if peers else ())]
+
+    def run(self, *words, at=None):
+        """Returns the exit status and the output."""
+        done = subprocess.run(self.command(*words, at=at), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=90)
+        return done.returncode, done.stdout
+
     def expect(self, status, text, *words, at=None):
-        command = [self.program, *map(str, words), *([f"{HOST}:{at.port}"] if at else [])]
-        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
-        expect(done.returncode == status and text in done.stdout,
-               f"expected status {status} and '{text}' from {words}, found {done.returncode}:\n{done.stdout}")
-        return done.stdout
+        found, said = self.run(*words, at=at)
+        expect(found == status and text in said, f"expected status {status} and '{text}' from {words}, found {found}:\n{said}")
+        return said
 
 
 def start_group(cluster, size=3, options=()):

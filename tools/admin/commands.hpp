@@ -15,13 +15,20 @@ using action = std::function<exit_code()>;
 
 // Each of these adds its help and its options to `command`. The returned action owns the values of the options.
 [[nodiscard]] action define_backup(CLI::App& command);
+[[nodiscard]] action define_conflicts(CLI::App& command);
 [[nodiscard]] action define_diff(CLI::App& command);
+[[nodiscard]] action define_finalize_upgrade(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
+[[nodiscard]] action define_get(CLI::App& command);
 [[nodiscard]] action define_health(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);
 [[nodiscard]] action define_leave(CLI::App& command);
+[[nodiscard]] action define_list(CLI::App& command);
 [[nodiscard]] action define_may_stop(CLI::App& command);
+[[nodiscard]] action define_members(CLI::App& command);
 [[nodiscard]] action define_raft(CLI::App& command);
+[[nodiscard]] action define_repair(CLI::App& command);
 [[nodiscard]] action define_verify(CLI::App& command);
+[[nodiscard]] action define_watch(CLI::App& command);
 
 } // namespace admin

@@ -1,15 +1,12 @@
 // phoenix-admin diff: lists the keys in which two running nodes differ, and explains the differences.
 //
-// This program knows only redis_value, the type that phoenix-peer stores. To explain differences in objects of another
-// type, add that type to `types` below and extend print(), which decodes all states as redis_value.
+// It can tell which node is behind only for redis_value, the type that phoenix-peer stores. For other types, the nodes
+// render their values.
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/inspection.hpp>
 
-#include "commands.hpp"
-#include <resp/config/link_flags.hpp>
-#include <resp/config/secret_file.hpp>
+#include "access.hpp"
 #include <resp/keyspace/redis_value.hpp>
 
 #include <fmt/format.h>
@@ -34,11 +31,11 @@ using resp::redis_value;
 using lag = replication::differing_object::lag;
 
 struct diff_options {
+    explicit diff_options(CLI::App& command) : access(command) {}
+
+    node_access access;
     std::vector<std::string> nodes;
-    std::string cluster;
-    std::string secret_file;
     bool explains = false;
-    replication::security_options security;
 };
 
 std::string count_of(std::size_t number, const std::string& name) {
@@ -146,7 +143,6 @@ void print(const replication::compared_objects& all, const replication::differin
         return;
     }
     if (each.behind == lag::unknown) {
-        std::cout << "    phoenix-admin diff does not know the type of this object\n";
         return;
     }
     if (each.behind == lag::neither) {
@@ -182,36 +178,32 @@ std::size_t print_shards(const std::vector<replication::compared_shard>& shards,
     return differing;
 }
 
-/// Tries all addresses of a host.
-net::task<> connect(replication::admin_client* to, std::string name) {
-    std::string failure;
-    const std::vector<net::endpoint> found = co_await net::resolve_address(name);
-    for (const net::endpoint& each : found) {
-        try {
-            co_await to->connect(each);
-            co_return;
-        } catch (const std::exception& e) {
-            failure = e.what();
-        }
+/// Prints the values that both nodes have under a key now.
+void print_values(diff_options& options, const replication::comparison& found, const std::string& key) {
+    for (std::size_t index = 0; index < options.nodes.size(); ++index) {
+        std::string lines;
+        const replication::detail::objects_command command{replication::detail::objects_command::verb::get,
+                                                           key};
+        const auto reply = options.access.ask(options.nodes[index], command, collect_into(lines));
+        std::cout << "    " << name_of(index == 0 ? found.first : found.second)
+                  << (reply.outcome != replication::outcome::ok ? ": " + printable(reply.reason) + '\n'
+                      : lines.empty()                           ? " has no value\n"
+                                                                : " has " + lines);
     }
-    throw std::runtime_error(
-        fmt::format("{}: {} (expected the address at which a node listens for other nodes)", name, failure));
 }
 
-net::task<exit_code> compare(net::loop& here, diff_options options) {
-    const std::string secret =
-        options.secret_file.empty() ? "" : resp::read_secrets("--secret-file", options.secret_file).front();
-    const replication::admin_options access{
-        .cluster = options.cluster, .secret = secret, .security = options.security};
-    replication::admin_client first(here, access);
-    replication::admin_client second(here, access);
-    co_await connect(&first, options.nodes[0]);
-    co_await connect(&second, options.nodes[1]);
+exit_code compare(diff_options& options) {
+    replication::admin_client first = options.access.connect(options.nodes[0]);
+    replication::admin_client second = options.access.connect(options.nodes[1]);
     replication::type_registry types;
     resp::add_redis_value(types);
-    const replication::comparison found = co_await replication::compare_nodes(&first, &second, &types);
+    const replication::comparison found =
+        options.access.loop().run(replication::compare_nodes(&first, &second, &types));
     for (const replication::differing_object& each : found.differing) {
         print(found, each, options.explains);
+        if (options.explains && each.behind == lag::unknown) {
+            print_values(options, found, each.key);
+        }
     }
     for (const replication::compared_node* const each : {&found.first, &found.second}) {
         std::cout << "Merkle root of " << name_of(*each) << ": " << replication::to_hex(each->root) << '\n';
@@ -221,7 +213,7 @@ net::task<exit_code> compare(net::loop& here, diff_options options) {
               << found.first.objects << ", " << name_of(found.second) << " has " << found.second.objects
               << '\n';
     const std::size_t placed = print_shards(found.shards, options.explains);
-    co_return found.differing.empty() && placed == 0 ? succeeded : found_problem;
+    return found.differing.empty() && placed == 0 ? succeeded : found_problem;
 }
 
 } // namespace
@@ -229,20 +221,13 @@ net::task<exit_code> compare(net::loop& here, diff_options options) {
 action define_diff(CLI::App& command) {
     command.description("List the keys in which two running nodes differ");
     command.footer("Exit status: 0 if no keys differ; 1 if some do; 2 after an error.");
-    const auto options = std::make_shared<diff_options>();
+    const auto options = std::make_shared<diff_options>(command);
     command.add_option("NODES", options->nodes, "HOST:PORT at which each of the two nodes listens for peers")
         ->required()
         ->expected(2);
-    command.add_option("--cluster", options->cluster, "The cluster's name")->required();
-    command.add_option("--secret-file", options->secret_file,
-                       "A file whose first line is the secret of the cluster");
-    const auto links = std::make_shared<resp::link_flags>(
-        command, "--node", "a certificate with the URI phoenix://CLUSTER/admin");
     command.add_flag("--explain", options->explains, "Print the reason for each difference, and both values");
-    return [options, links] {
-        options->security = links->read(!options->secret_file.empty(), "--secret-file");
-        net::loop here({.log = {.level = net::log_level::off}});
-        return here.run(compare(here, *options));
+    return [options] {
+        return compare(*options);
     };
 }
 

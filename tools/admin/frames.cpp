@@ -1,13 +1,13 @@
 // phoenix-admin frames: prints the frames that a node has recorded, as text or JSON.
 //
-// It decodes the types of phoenix-peer and hello-peer. For types of your own, extend the list in print_recordings(), or
-// use replication::frame_printer in a program of your own.
+// It decodes the types of phoenix-peer and a few common ones. For types of your own, extend the list in
+// print_recordings(), or use replication::frame_printer in a program of your own.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/inspection.hpp>
 
 #include "commands.hpp"
-#include <resp/config/number_options.hpp>
+#include "daemon/number_options.hpp"
 #include <resp/keyspace/redis_value.hpp>
 
 #include <iostream>
@@ -81,7 +81,7 @@ action define_frames(CLI::App& command) {
         "Exit status: 0 on success; 1 if a file is damaged or unreadable; 2 for invalid arguments.");
     const auto options = std::make_shared<frames_options>();
     replication::print_options& print = options->print;
-    command.add_option("FILE", options->paths, "Recordings, as made by phoenix-peer --record")->required();
+    command.add_option("FILE", options->paths, "Recordings, as made by a daemon with --record")->required();
     command.add_flag("--json", print.is_json, "Print one JSON object for each frame");
     const auto add_filter = [&command](const char* name, const std::string& help) {
         return command.add_option(name, help)->type_name("TEXT")->take_all();
@@ -94,9 +94,9 @@ action define_frames(CLI::App& command) {
     add_filter("--direction", "Only frames that were sent, or received")
         ->check(CLI::IsMember({"sent", "received"}))
         ->each([&print](const std::string& direction) { print.is_sent = direction == "sent"; });
-    resp::bind_number(command, "--peer", options->peers, "Only frames from and to this node")
+    replication::detail::bind_number(command, "--peer", options->peers, "Only frames from and to this node")
         ->allow_extra_args(false);
-    resp::bind_number(command, "--link", options->links, "Only frames of this connection")
+    replication::detail::bind_number(command, "--link", options->links, "Only frames of this connection")
         ->allow_extra_args(false);
     return [options] {
         return print_recordings(*options);

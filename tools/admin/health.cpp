@@ -1,85 +1,75 @@
-// phoenix-admin health and may-stop: ask a peer for the verdict on its cluster, through PHOENIX.HEALTH.
-#include <phoenix/net/loop.hpp>
+// phoenix-admin health and may-stop: ask a node for the verdict on its cluster.
+#include <phoenix/replication/health.hpp>
 
-#include "commands.hpp"
-#include <resp/client/client.hpp>
-#include <resp/client/login_flags.hpp>
-#include <resp/config/number_options.hpp>
+#include "access.hpp"
+#include "daemon/number_options.hpp"
 
 #include <chrono>
 #include <cstdint>
 #include <iostream>
 #include <memory>
 #include <random>
-#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <thread>
+
+#include <unistd.h>
 
 namespace admin {
 
 namespace {
 
 struct health_arguments {
-    resp_client::login_options login;
+    explicit health_arguments(CLI::App& command) : access(command) {
+        command.add_option("ADDRESS", address, address_help)->required();
+    }
+
+    node_access access;
     std::string address;
+    bool is_json = false;
     std::uint32_t wait_seconds = 0;
 };
 
-/// The peer itself waits 2 s for silent members.
-constexpr std::chrono::seconds health_timeout{10};
-
-[[nodiscard]] std::shared_ptr<health_arguments> add_health_arguments(CLI::App& command) {
-    auto options = std::make_shared<health_arguments>();
-    resp_client::add_login_flags(command, options->login);
-    command.add_option("ADDRESS", options->address, "HOST:PORT at which a peer serves clients, or unix:PATH")
-        ->required();
-    return options;
+exit_code show_health(health_arguments& options) {
+    // JSON has no control characters, and must keep its UTF-8.
+    replication::admin_client::output_handler output = print_text;
+    if (options.is_json) {
+        output = std::bind_front(&write_output, STDOUT_FILENO);
+    }
+    const detail::admin_reply reply =
+        options.access.ask(options.address, detail::health_command{options.is_json}, output);
+    if (reply.outcome != replication::outcome::ok) {
+        throw std::runtime_error(options.address + ": " + reply.reason);
+    }
+    const auto level = static_cast<replication::health_level>(reply.number);
+    return level == replication::health_level::ok         ? succeeded
+           : level == replication::health_level::degraded ? found_problem
+                                                          : found_outage;
 }
 
-[[nodiscard]] std::string ask_health(const health_arguments& options, const char* subcommand) {
-    if (!resp_client::is_address(options.address)) {
-        throw std::runtime_error("address: expected HOST:PORT, [IPV6]:PORT or unix:PATH");
-    }
-    phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});
-    const resp_client::connector login = here.run(resp_client::connector::make(options.login));
-    return login.ask(options.address, {"PHOENIX.HEALTH", subcommand}, health_timeout).text;
-}
-
-exit_code show_health(const health_arguments& options) {
-    const std::string text = ask_health(options, "TEXT");
-    const std::string level = text.substr(0, text.find(':'));
-    if (level != "ok" && level != "degraded" && level != "down") {
-        throw std::runtime_error(options.address + ": expected a verdict, found another reply");
-    }
-    std::istringstream lines(text);
-    for (std::string line; std::getline(lines, line);) {
-        std::cout << resp_client::printable(line) << '\n';
-    }
-    return level == "ok" ? succeeded : level == "degraded" ? found_problem : found_outage;
-}
-
-exit_code await_stop_permission(const health_arguments& options) {
+exit_code await_stop_permission(health_arguments& options) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(options.wait_seconds);
+    expect_address(options.address);
     std::random_device random;
     for (std::string shown;;) {
-        std::string answer;
+        detail::admin_reply reply;
         try {
-            answer = resp_client::printable(ask_health(options, "STOP"));
+            reply = options.access.ask(options.address, detail::stop_command());
         } catch (const std::runtime_error& e) {
             // A hook that ended at the first timeout would let its peer be stopped.
             if (std::chrono::steady_clock::now() >= deadline) {
                 throw;
             }
-            answer = e.what();
+            reply = {replication::outcome::unknown, e.what()};
         }
-        if (answer == "OK") {
+        if (reply.outcome == replication::outcome::ok) {
             std::cout << options.address << " may stop. The other peers count on that for 30 s.\n";
             return succeeded;
         }
-        if (answer != shown) {
-            std::cout << options.address << " may not stop: " << answer << '\n' << std::flush;
-            shown = answer;
+        if (reply.reason != shown) {
+            std::cout << options.address << " may not stop: " << printable(reply.reason) << '\n'
+                      << std::flush;
+            shown = reply.reason;
         }
         if (std::chrono::steady_clock::now() >= deadline) {
             return found_problem;
@@ -97,7 +87,9 @@ action define_health(CLI::App& command) {
     command.footer(
         "Exit status: 0 for ok; 1 for degraded; 2 for down; 3 if there is no verdict, as when the peer "
         "cannot be reached.");
-    return [options = add_health_arguments(command)] {
+    const auto options = std::make_shared<health_arguments>(command);
+    command.add_flag("--json", options->is_json, "Print one JSON object, as GET /health does");
+    return [options] {
         return show_health(*options);
     };
 }
@@ -105,9 +97,8 @@ action define_health(CLI::App& command) {
 action define_may_stop(CLI::App& command) {
     command.description("Ask whether a peer can stop without taking a majority or a last copy away");
     command.footer("Exit status: 0 if the peer may stop; 1 if it may not; 2 on other errors.");
-    const auto options = add_health_arguments(command);
-    resp::bind_number(command, "--wait", options->wait_seconds, "Seconds for which to ask again",
-                      resp::whole_number{});
+    const auto options = std::make_shared<health_arguments>(command);
+    detail::bind_number(command, "--wait", options->wait_seconds, "Seconds for which to ask again");
     return [options] {
         return await_stop_permission(*options);
     };

@@ -1,3 +1,3 @@
 phoenix_admin = executable('phoenix-admin', fs.read('sources.txt').strip().split('\n'),
-  dependencies: [tool_resp_dep, tool_resp_client_dep, headers['CLI11']],
+  dependencies: [tool_resp_dep, headers['CLI11']],
   install: true, install_rpath: program_rpath)

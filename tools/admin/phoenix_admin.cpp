@@ -1,8 +1,9 @@
 // phoenix-admin: inspects and repairs running nodes and their files.
 #include <phoenix/config.hpp>
 
+#include "access.hpp"
 #include "commands.hpp"
-#include <resp/config/command_line.hpp>
+#include "daemon/command_line.hpp"
 
 #include <exception>
 #include <iostream>
@@ -18,11 +19,14 @@ int main(int argc, char** argv) {
     app.set_version_flag("--version", version);
     std::map<std::string, action> actions;
     for (const auto& [name, define] :
-         {std::pair("backup", &define_backup), std::pair("diff", &define_diff),
-          std::pair("frames", &define_frames), std::pair("health", &define_health),
-          std::pair("journal", &define_journal), std::pair("leave", &define_leave),
-          std::pair("may-stop", &define_may_stop), std::pair("raft", &define_raft),
-          std::pair("verify", &define_verify)}) {
+         {std::pair("health", &define_health), std::pair("may-stop", &define_may_stop),
+          std::pair("list", &define_list), std::pair("get", &define_get), std::pair("watch", &define_watch),
+          std::pair("members", &define_members), std::pair("leave", &define_leave),
+          std::pair("raft", &define_raft), std::pair("backup", &define_backup),
+          std::pair("verify", &define_verify), std::pair("repair", &define_repair),
+          std::pair("diff", &define_diff), std::pair("conflicts", &define_conflicts),
+          std::pair("finalize-upgrade", &define_finalize_upgrade), std::pair("journal", &define_journal),
+          std::pair("frames", &define_frames)}) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);
@@ -32,7 +36,7 @@ int main(int argc, char** argv) {
         return app.got_subcommand("health") ? no_verdict : failed;
     };
     try {
-        resp::parse_command_line(app, argc, argv);
+        admin::detail::parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& error) {
         if (app.get_subcommands().empty()) {
             app.failure_message(CLI::FailureMessage::help); // lists the subcommands
@@ -43,7 +47,7 @@ int main(int argc, char** argv) {
     try {
         return actions.at(chosen)();
     } catch (const std::exception& error) {
-        std::cerr << "phoenix-admin " << chosen << ": " << error.what() << '\n';
+        std::cerr << "phoenix-admin " << chosen << ": " << printable(error.what()) << '\n';
         return failure();
     }
 }

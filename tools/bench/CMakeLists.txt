@@ -4,9 +4,7 @@ phoenix_library(bench .)
 phoenix_embed_page(phoenix_bench report/page page.css page.html words.js model.js drawing.js latency.js course.js nodes.js
   sweep.js controls.js)
 set_target_properties(phoenix_bench PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_include_directories(phoenix_bench PRIVATE "${PROJECT_SOURCE_DIR}/tools")
-# In its usual namespace, the linker would merge this copy of CLI11 with the program's, whatever their versions.
-target_compile_definitions(phoenix_bench PRIVATE CLI=phoenix_cli)
+target_include_directories(phoenix_bench PRIVATE "${PROJECT_SOURCE_DIR}/tools" "${PROJECT_SOURCE_DIR}/replication/src")
 target_link_libraries(phoenix_bench PUBLIC phoenix_replication
   PRIVATE $<BUILD_INTERFACE:Boost::headers> $<BUILD_INTERFACE:phoenix_cli11>)
 set_source_files_properties(json.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

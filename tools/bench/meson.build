@@ -8,7 +8,6 @@ endforeach
 bench_sources += configure_file(input: 'report/page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
 bench_library = library('phoenix_bench', bench_sources, include_directories: [tool_headers, 'include'],
   dependencies: [phoenix_common_dep, phoenix_replication_dep, boost_headers, headers['CLI11']],
-  cpp_args: '-DCLI=phoenix_cli', # see CMakeLists.txt
   version: meson.project_version(), soversion: soversion, install: true, install_rpath: library_rpath)
 phoenix_bench_dep = declare_dependency(link_with: bench_library, include_directories: 'include',
   dependencies: phoenix_replication_dep)

@@ -3,10 +3,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/tls/context.hpp>
 
+#include "daemon/command_line.hpp"
+#include "daemon/number_options.hpp"
 #include <bench/runner/server_group.hpp>
 #include <bench/workloads/workload.hpp>
-#include <resp/config/command_line.hpp>
-#include <resp/config/number_options.hpp>
 
 #include <fmt/format.h>
 
@@ -23,6 +23,8 @@
 namespace phoenix::bench {
 
 namespace {
+
+namespace cli = replication::detail;
 
 /// Options that are converted after parsing, for example because their defaults depend on the workload.
 struct given_options {
@@ -47,9 +49,9 @@ struct time_with_unit {
     static constexpr const char* type_name = "TIME";
 
     void parse(const std::string& text, double& us) const {
-        constexpr resp::real_number format{
+        constexpr cli::real_number format{
             .expected = "a time such as 500us, 2ms or 1s", .min = 1e-3, .max = 1e6};
-        const auto [digits, unit] = resp::split_unit(text);
+        const auto [digits, unit] = cli::split_unit(text);
         const double factor = unit == "us" ? 1 : unit == "ms" ? 1e3 : unit == "s" ? 1e6 : 0;
         if (factor == 0) {
             throw std::invalid_argument(fmt::format("expected {}, found '{}'", format.expected, text));
@@ -75,33 +77,32 @@ void add_options(CLI::App& app, const program& self, given_options& given, comma
                    "Run a test against the server on this host, or against a cluster of servers")
         ->type_name("HOST[:PORT],...");
     app.add_option("workload", made.wanted.workload, workload_help(self))->type_name("");
-    resp::bind_number(app, "-p,--port", given.port,
-                      self.has("resp") ? "Port of the server (default: 7801, or 6379 for resp)"
-                                       : "Port of the server (default: 7801)");
+    cli::bind_number(app, "-p,--port", given.port,
+                     self.has("resp") ? "Port of the server (default: 7801, or 6379 for resp)"
+                                      : "Port of the server (default: 7801)");
     app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
-    resp::bind_number(
+    cli::bind_number(
         app, "-t,--time", given.seconds,
         "Seconds to measure; 0 measures until Ctrl-C (default: 10, or 1 for each step of a sweep)",
-        resp::real_number{});
-    resp::bind_number(
-        app, "-O,--omit", given.omit,
-        "Seconds to run before the measurement (default: 1; 0.2 for each step of a sweep; 0 for "
-        "join, converge and repair)",
-        resp::real_number{});
-    resp::bind_number(app, "-i,--interval", made.interval_s, "Seconds between two lines of output",
-                      resp::real_number{})
+        cli::real_number{});
+    cli::bind_number(app, "-O,--omit", given.omit,
+                     "Seconds to run before the measurement (default: 1; 0.2 for each step of a sweep; 0 for "
+                     "join, converge and repair)",
+                     cli::real_number{});
+    cli::bind_number(app, "-i,--interval", made.interval_s, "Seconds between two lines of output",
+                     cli::real_number{})
         ->capture_default_str();
-    resp::bind_number(app, "-P,--parallel", made.wanted.parallel,
-                      "Number of concurrent connections or writers (default: 1 for each server)");
-    resp::bind_number(app, "-l,--length", given.bytes,
-                      "Bytes of each message, value or object; may end in K or M",
-                      resp::byte_count{.kilo = 1024});
-    resp::bind_number(
+    cli::bind_number(app, "-P,--parallel", made.wanted.parallel,
+                     "Number of concurrent connections or writers (default: 1 for each server)");
+    cli::bind_number(app, "-l,--length", given.bytes,
+                     "Bytes of each message, value or object; may end in K or M",
+                     cli::byte_count{.kilo = 1024});
+    cli::bind_number(
         app, "-b,--rate", given.rate,
         "Total rate of all connections in messages per second (for the workload stream: bits per second); "
         "may end in K, M or G. By default, each connection sends its next message after the last one is "
         "done",
-        resp::rate_format);
+        cli::rate_format);
     app.add_option("--arrivals", given.arrivals,
                    "With a rate: whether messages are due at random times (Poisson), or evenly spaced "
                    "(default: random, or even for stream)")
@@ -110,10 +111,10 @@ void add_options(CLI::App& app, const program& self, given_options& given, comma
         app.add_flag("-R,--reverse", made.wanted.is_reverse,
                      "The server sends, and the client receives (stream)");
     }
-    resp::bind_number(app, "-n,--objects", made.wanted.objects,
-                      "Number of objects (join, converge, repair), or of different keys (resp)")
+    cli::bind_number(app, "-n,--objects", made.wanted.objects,
+                     "Number of objects (join, converge, repair), or of different keys (resp)")
         ->capture_default_str();
-    resp::bind_number(
+    cli::bind_number(
         app, "--pipeline", made.wanted.pipeline,
         "Messages that each connection sends before it waits for their replies (ping, delta, cluster, resp)")
         ->capture_default_str();
@@ -129,7 +130,7 @@ void add_sweep_options(CLI::App& app, given_options& given) {
         "--sweep", given.is_sweep,
         "Raise the rate from --rate (default: 1,000) until the latency breaks away, and name the highest "
         "throughput that meets --p99");
-    resp::bind_number(
+    cli::bind_number(
         app, "--p99", given.p99_us,
         "The time within which 99 % of a sweep's messages must arrive, such as 500us (default: 1ms)",
         time_with_unit{})
@@ -137,15 +138,15 @@ void add_sweep_options(CLI::App& app, given_options& given) {
 }
 
 void add_loop_options(CLI::App& app, given_options& given, command& made) {
-    resp::add_driver_flag(app, made.loop.driver);
-    resp::bind_number(
+    cli::add_driver_flag(app, made.loop.driver);
+    cli::bind_number(
         app, "--busy-poll", given.busy_poll,
         "Microseconds for which this process polls before it sleeps. Lowers the latency, but can "
         "use a whole CPU. Give it to the client and to the server",
-        resp::whole_number{0, 1'000'000'000})
+        cli::whole_number{0, 1'000'000'000})
         ->capture_default_str();
-    resp::bind_number(app, "-A,--cpu", made.loop.cpu, "The number of a CPU to which this process pins itself",
-                      resp::whole_number{0, 1023});
+    cli::bind_number(app, "-A,--cpu", made.loop.cpu, "The number of a CPU to which this process pins itself",
+                     cli::whole_number{0, 1023});
 }
 
 void add_link_options(CLI::App& app, given_options& given, command& made) {
@@ -318,7 +319,7 @@ parsed_command parse_command(const program& self, int argc, char** argv) {
     }
     add_subcommands(app, made);
     try {
-        resp::parse_command_line(app, argc, argv);
+        cli::parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& e) {
         return {{}, app.exit(e) == 0 ? 0 : 2};
     }

@@ -1,15 +1,22 @@
-# An image with phoenix-peer and phoenix-admin. In the top folder of the source tree:
+# An image with a daemon and phoenix-admin. In the top folder of the source tree:
 #
 #   docker build -f tools/deploy/Dockerfile -t phoenix-peer:1.0 .
+#   docker build -f tools/deploy/Dockerfile -t catalog:1.0 --build-arg PROGRAM=catalog .
+#
+# PROGRAM is phoenix-peer, or a daemon in examples/. For one that is built elsewhere, see docs/operating/kubernetes.md.
+ARG PROGRAM=phoenix-peer
 FROM debian:12-slim AS build
 WORKDIR /src
 COPY scripts/install-dependencies scripts/
 RUN scripts/install-dependencies
 COPY . .
-RUN cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
-    && cmake --build --preset release --target phoenix-peer phoenix-admin \
-    && cd build/release/tools \
-    && install -D -s -t /programs resp/phoenix-peer admin/phoenix-admin
+ARG PROGRAM
+RUN if [ $PROGRAM = phoenix-peer ]; then target=$PROGRAM folder=tools/resp; \
+    else target=example_$PROGRAM folder=examples; fi \
+    && cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
+    && cmake --build --preset release --target $target phoenix-admin \
+    && cd build/release \
+    && install -D -s -t /programs $folder/$PROGRAM tools/admin/phoenix-admin
 RUN install -D -m 644 -t /licences cmake/debian/copyright \
     && for library in cli11 flatbuffers fmt tomlplusplus xxhash; do \
         cp /usr/share/doc/lib$library-dev/copyright /licences/copyright.$library || exit; \
@@ -22,8 +29,11 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 /var/lib/phoenix
 COPY --from=build /programs/ /usr/bin/
-COPY --from=build /licences/ /usr/share/doc/phoenix-peer/
+ARG PROGRAM
+COPY --from=build /licences/ /usr/share/doc/$PROGRAM/
+# The manifests call the daemon by this name, whichever it is.
+RUN test -x /usr/bin/$PROGRAM && ln -s $PROGRAM /usr/bin/phoenix-daemon
 USER 10001:10001
 WORKDIR /var/lib/phoenix
-EXPOSE 6379 7901 9121
-ENTRYPOINT ["phoenix-peer"]
+EXPOSE 7901 9121
+ENTRYPOINT ["phoenix-daemon"]

@@ -1,4 +1,4 @@
-# Alerts for a cluster of phoenix-peer. List this file under rule_files in the configuration of Prometheus.
+# Alerts for a cluster of any Phoenix daemon. List this file under rule_files in the configuration of Prometheus.
 groups:
   - name: phoenix
     rules:
@@ -40,12 +40,12 @@ groups:
       - alert: PhoenixGcBlocked
         expr: (phoenix_gc_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_gc_blocked{step="collect"}
         annotations:
-          summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
+          summary: "{{ $labels.instance }} cannot free removed objects because of node {{ $labels.peer }}"
       - alert: PhoenixTimeProvisional
         expr: phoenix_cluster_time_provisional == 1
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} deletes no expired keys: start the missing peers, or set the clocks"
+          summary: "{{ $labels.instance }} deletes no expired objects: start the missing peers, or set the clocks"
       - alert: PhoenixRaftEntriesLost
         expr: phoenix_raft_contradicted == 1
         annotations:

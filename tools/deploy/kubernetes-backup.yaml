@@ -48,8 +48,8 @@ spec:
                 - |
                   test "$KEEP" -ge 1
                   rm -f phoenix-*.backup.part-*
-                  phoenix-admin backup "phoenix-`date -u +%Y%m%dT%H%M%SZ`.backup" phoenix:6379 \
-                      --password-file /etc/phoenix/password
+                  phoenix-admin backup "phoenix-`date -u +%Y%m%dT%H%M%SZ`.backup" phoenix:7901 \
+                      --cluster phoenix --secret-file /etc/phoenix/secret
                   ls phoenix-*.backup | head -n "-$KEEP" | xargs -r rm -v
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
@@ -66,7 +66,6 @@ spec:
               secret:
                 secretName: phoenix
                 defaultMode: 288 # 0440
-                # The job needs no access to the links between the peers.
-                items: [{key: password, path: password}]
+                items: [{key: secret, path: secret}]
             - name: backups
               persistentVolumeClaim: {claimName: phoenix-backups}

@@ -8,7 +8,7 @@ spec:
           command:
             - sh
             - -c
-            - until [ -e backup ]; do sleep 1; done; exec phoenix-peer --restore backup "$@"
-            - phoenix-peer
+            - until [ -e backup ]; do sleep 1; done; exec phoenix-daemon --restore backup "$@"
+            - phoenix-daemon
           # No peer answers before the file is there, and a restart would interrupt its upload.
           livenessProbe: null

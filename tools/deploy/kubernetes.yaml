@@ -1,4 +1,5 @@
-# A cluster of phoenix-peer. Create the secret first: see docs/operating/kubernetes.md.
+# A cluster of phoenix-peer. Create the secret first: see docs/operating/kubernetes.md. Another daemon needs only its
+# own image, its own port for clients, and its own flags in place of the last two.
 # The peers find each other through this service, so it must list pods that are not ready.
 apiVersion: v1
 kind: Service
@@ -12,20 +13,21 @@ spec:
     - {name: peers, port: 7901}
     - {name: metrics, port: 9121}
 ---
-# Redis clients connect to this service, which has only the pods that are ready.
+# Clients and the backup job connect to this service, which has only the pods that are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: phoenix
 spec:
-  # All connections of a client reach one pod. Otherwise, an EXPIRE on one of them could overtake the INCR on another.
+  # All connections of a client reach one pod. Otherwise, a request on one of them could miss a write on another.
   sessionAffinity: ClientIP
   # The longest timeout. It runs from the client's last new connection, even if older ones are still in use.
   sessionAffinityConfig:
     clientIP: {timeoutSeconds: 86400}
   selector: {app: phoenix}
   ports:
-    - {name: redis, port: 6379}
+    - {name: clients, port: 6379}
+    - {name: admin, port: 7901}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -80,10 +82,8 @@ spec:
             - --id-from-hostname
             - --cluster=phoenix
             - --secret-file=/etc/phoenix/secret
-            - --requirepass-file=/etc/phoenix/password
             - --data=/var/lib/phoenix/data
             - --listen=0.0.0.0:7901
-            - --resp=0.0.0.0:6379
             - --metrics=0.0.0.0:9121
             - --advertise=$(POD_NAME).phoenix-peers:7901
             # The first three pods create the cluster, and all others join through them. Keep these lines as you scale.
@@ -93,9 +93,12 @@ spec:
             - --peer=phoenix-2.phoenix-peers:7901
             - --memory-max=512MiB
             - --log-format=json
+            # The flags of this program alone.
+            - --resp=0.0.0.0:6379
+            - --requirepass-file=/etc/phoenix/password
           ports:
             - {name: peers, containerPort: 7901}
-            - {name: redis, containerPort: 6379}
+            - {name: clients, containerPort: 6379}
             - {name: metrics, containerPort: 9121}
           readinessProbe:
             httpGet: {path: /readyz, port: 9121}
@@ -115,7 +118,7 @@ spec:
                 command:
                   - sh
                   - -c
-                  - sleep 5; phoenix-admin may-stop 127.0.0.1:6379 --wait 120 --password-file /etc/phoenix/password
+                  - sleep 5; phoenix-admin may-stop 127.0.0.1:7901 --wait 120 --cluster phoenix --secret-file /etc/phoenix/secret
           # Three times --memory-max: two full sides of a partition merge to twice that limit.
           resources:
             requests: {cpu: 500m, memory: 1536Mi}

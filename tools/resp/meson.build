@@ -5,12 +5,9 @@ foreach source : fs.read('sources.txt').strip().split('\n')
     peer_sources += source
   endif
 endforeach
-peer_sources += configure_file(input: 'server/page/page.cpp.in', output: 'peer_page.cpp',
-  configuration: {'page_html': fs.read('server/page/page.html')})
 tool_resp = static_library('tool_resp', peer_sources, include_directories: tool_headers,
-  dependencies: [phoenix_common_dep, phoenix_replication_dep, phoenix_tls_dep, libcrypto, headers['CLI11'], boost_headers, dependency('zlib'),
-    headers['tomlplusplus']])
+  dependencies: [phoenix_common_dep, phoenix_daemon_dep, phoenix_tls_dep, libcrypto])
 tool_resp_dep = declare_dependency(link_with: tool_resp, include_directories: tool_headers,
-  dependencies: [phoenix_common_dep, phoenix_replication_dep, phoenix_tls_dep])
+  dependencies: [phoenix_common_dep, phoenix_daemon_dep, phoenix_tls_dep])
 phoenix_peer = executable('phoenix-peer', 'phoenix_peer.cpp', dependencies: tool_resp_dep,
   install: true, install_rpath: program_rpath)

@@ -1,6 +1,9 @@
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/detail/admin_commands.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/inspection.hpp>
 
@@ -99,7 +102,9 @@ net::task<> admin_client::connect(net::endpoint where) {
     own.node = *met.welcomed;
 }
 
-net::task<result<codec::rpc_body>> admin_client::call(std::string_view method, codec::rpc_body body) {
+net::task<result<codec::rpc_body>> admin_client::call(std::string_view method, codec::rpc_body body,
+                                                      output_handler output) {
+    PHOENIX_ASSERT(connection_->frames, "an admin client is connected before it calls");
     // The node needs no timeout: the end of the connection cancels the call.
     const codec::rpc_request request{++connection_->last_call, std::string(method), {}, std::move(body)};
     codec::frame question;
@@ -108,7 +113,18 @@ net::task<result<codec::rpc_body>> admin_client::call(std::string_view method, c
     } catch (const std::system_error& e) {
         co_return result<>::rejected(errc::limit_exceeded, e.what());
     }
-    const codec::frame answer = co_await ask(question, codec::frame_kind::rpc_reply);
+    codec::frame answer;
+    if (output) {
+        co_await connection_->frames->write(question);
+        do {
+            answer = co_await net::with_deadline(next_frame(), connection_->deadline);
+            if (answer.kind() == codec::frame_kind::rpc_request) {
+                co_await take_output(answer, output);
+            }
+        } while (answer.kind() != codec::frame_kind::rpc_reply);
+    } else {
+        answer = co_await ask(question, codec::frame_kind::rpc_reply);
+    }
     const auto reply = codec::decode<codec::rpc_reply>(answer, limits());
     if (reply.id != request.id) {
         throw_error(errc::protocol_violation,
@@ -123,26 +139,57 @@ net::task<codec::frame> admin_client::ask(codec::frame question, codec::frame_ki
     co_return co_await net::with_deadline(next_answer(expected), connection_->deadline);
 }
 
-net::task<codec::frame> admin_client::next_answer(codec::frame_kind expected) {
-    frame_stream& frames = *connection_->frames;
+net::task<> admin_client::take_output(const codec::frame& request, const output_handler& output) {
+    const auto call = codec::decode<codec::rpc_request>(request, limits());
+    if (call.method != detail::output_method) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a reply, found a call of '{}'", call.method));
+    }
+    const auto piece = codec::decode<codec::rpc_value>(call.body, limits());
+    const std::string_view bytes(reinterpret_cast<const char*>(piece.value.data()), piece.value.size());
+    co_await net::when_any(output(bytes), keep_alive());
+    codec::rpc_reply taken;
+    taken.id = call.id;
+    taken.body = codec::encode(codec::rpc_value(), limits());
+    taken.method = detail::output_method;
+    const codec::frame reply = codec::encode(taken, limits(), codec::lane::bulk);
+    co_await connection_->frames->write(reply);
+}
+
+net::task<> admin_client::keep_alive() {
+    // Nobody answers the node's pings while the output is written, and the node closes a silent link.
+    const net::nanoseconds pause = std::chrono::milliseconds(500);
     for (;;) {
-        const std::optional<codec::received_frame> received = co_await frames.read();
-        if (!received) {
-            net::throw_error(net::errc::end_of_stream, "the node closed the connection");
-        }
-        const codec::frame frame = received->share();
+        co_await net::sleep_for(pause);
+        static_cast<void>(connection_->frames->try_write(codec::encode(codec::ping{0})));
+    }
+}
+
+net::task<codec::frame> admin_client::next_answer(codec::frame_kind expected) {
+    for (;;) {
+        codec::frame frame = co_await next_frame();
         if (frame.kind() == expected) {
             co_return frame;
         }
-        if (frame.kind() == codec::frame_kind::bye) {
-            throw session_closed(codec::decode<codec::bye>(frame.payload(), {}));
-        }
-        if (frame.kind() == codec::frame_kind::ping) {
-            const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->node.frames);
-            const codec::frame answer = codec::encode(codec::pong{ping.token});
-            co_await frames.write(answer);
-        }
     }
+}
+
+net::task<codec::frame> admin_client::next_frame() {
+    frame_stream& frames = *connection_->frames;
+    const std::optional<codec::received_frame> received = co_await frames.read();
+    if (!received) {
+        net::throw_error(net::errc::end_of_stream, "the node closed the connection");
+    }
+    codec::frame frame = received->share();
+    if (frame.kind() == codec::frame_kind::bye) {
+        throw session_closed(codec::decode<codec::bye>(frame.payload(), {}));
+    }
+    if (frame.kind() == codec::frame_kind::ping) {
+        const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->node.frames);
+        const codec::frame answer = codec::encode(codec::pong{ping.token});
+        co_await frames.write(answer);
+    }
+    co_return frame;
 }
 
 } // namespace phoenix::replication

@@ -369,15 +369,15 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
         if (!checked) {
             co_return checked;
         }
-        std::string obstacle;
         if (parts_->options.before_leaving) {
-            obstacle = co_await parts_->options.before_leaving(deadline - parts_->loop.now());
+            std::string obstacle = co_await parts_->options.before_leaving(deadline - parts_->loop.now());
+            if (!obstacle.empty()) {
+                co_return result<>::rejected(errc::unavailable, std::move(obstacle));
+            }
         }
-        if (obstacle.empty()) {
-            obstacle = co_await parts_->groups.give_up_votes(deadline - parts_->loop.now());
-        }
-        if (!obstacle.empty()) {
-            co_return result<>::rejected(errc::unavailable, std::move(obstacle));
+        std::string needed_vote = co_await parts_->groups.give_up_votes(deadline - parts_->loop.now());
+        if (!needed_vote.empty()) {
+            co_return result<>::rejected(net::errc::timed_out, std::move(needed_vote));
         }
         lists.leave();
         parts_->leaving = plan;

@@ -43,6 +43,12 @@ std::optional<std::vector<std::byte>> decompress_block(std::span<const std::byte
     }
 }
 
+block_writer::sink block_writer::sink_of(net::file& file) {
+    return [&file](std::uint64_t offset, std::span<const std::byte> blocks) {
+        return file.write_at(offset, blocks);
+    };
+}
+
 net::task<> block_writer::add(std::span<const std::byte> item) {
     for (std::size_t offset = 0; offset < item.size(); offset += block_content_max) {
         const auto raw = item.subspan(offset, std::min(block_content_max, item.size() - offset));
@@ -60,7 +66,7 @@ net::task<> block_writer::add(std::span<const std::byte> item) {
 }
 
 net::task<> block_writer::flush() {
-    co_await file_.write_at(flushed_, buffer_);
+    co_await out_(flushed_, buffer_);
     flushed_ += buffer_.size();
     buffer_.clear();
 }

@@ -20,6 +20,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -38,10 +39,18 @@ decompress_block(std::span<const std::byte> compressed, std::size_t bytes_max, c
 /// The file must outlive the writer. Tasks throw the errors of net::file and of codec::compress_state().
 class block_writer {
 public:
-    /// `begin` is an offset in the file, and a multiple of 8.
-    block_writer(net::file& file, std::uint64_t begin, std::uint64_t id,
-                 codec::compression algorithm) noexcept
-        : file_(file), flushed_(begin), generation_(static_cast<std::uint32_t>(id)), algorithm_(algorithm) {}
+    /// Takes whole blocks, which stay valid until its task ends. Each call continues at the end of the previous one.
+    using sink = std::function<net::task<>(std::uint64_t offset, std::span<const std::byte> blocks)>;
+
+    /// `begin` is the offset of the first block, and a multiple of 8.
+    block_writer(sink out, std::uint64_t begin, std::uint64_t id, codec::compression algorithm) noexcept
+        : out_(std::move(out)), flushed_(begin), generation_(static_cast<std::uint32_t>(id)),
+          algorithm_(algorithm) {}
+
+    block_writer(net::file& file, std::uint64_t begin, std::uint64_t id, codec::compression algorithm)
+        : block_writer(sink_of(file), begin, id, algorithm) {}
+
+    [[nodiscard]] static sink sink_of(net::file& file);
 
     /// Appends an item, unless it is empty. The bytes must live until the task ends.
     [[nodiscard]] net::task<> add(std::span<const std::byte> item);
@@ -56,7 +65,7 @@ public:
     [[nodiscard]] std::uint64_t raw_bytes() const noexcept { return raw_bytes_; }
 
 private:
-    net::file& file_;
+    sink out_;
     std::uint64_t flushed_;
     std::uint32_t generation_;
     codec::compression algorithm_;

@@ -75,6 +75,8 @@ public:
     /// Returns the link to the latest process of a member; `own_link` for this node.
     [[nodiscard]] std::optional<link_id> link_to(node_id node) const noexcept;
 
+    [[nodiscard]] bool is_up(link_id link) const noexcept { return links_.contains(link); }
+
     /// Returns the peer of a link that is up.
     [[nodiscard]] node_id node_at(link_id link) const { return links_.at(link).peer.node; }
 

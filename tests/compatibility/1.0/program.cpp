@@ -103,8 +103,10 @@
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/daemon.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/flags.hpp>
 #include <phoenix/replication/flatbuffer.hpp>
 #include <phoenix/replication/health.hpp>
 #include <phoenix/replication/inspection.hpp>
@@ -125,6 +127,7 @@
 #include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/state_compression.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/supervision.hpp>
 #include <phoenix/replication/telemetry.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/type_registry.hpp>

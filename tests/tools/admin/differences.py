@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""phoenix-admin diff lists the keys that differ between two peers, and explains each difference.
+"""phoenix-admin diff lists the keys that differ between two peers, and explains each difference. Also tests `repair`.
 
   differences.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -12,6 +12,7 @@ import search_path  # noqa: F401
 import judge
 from judge import expect
 from peers.processes import HOST, Cluster, free_ports, within
+from raft_group import Admin
 
 
 def compare(given, cluster, peers, *options):
@@ -48,7 +49,17 @@ def peers_with_different_methods_warn(given):
                    f"a warning of {peer.name}")
 
 
+def check_repair(admin, peer):
+    admin.expect(0, "has begun", "repair", "--peer", 2, at=peer)
+    admin.expect(1, "expected the id of a linked peer, found 3", "repair", "--peer", 3, at=peer)
+    said = admin.expect(0, "objects from node 2", "repair", "--peer", 2, "--full", at=peer)
+    expect(int(said.split()[1]) in (1000, 1001), f"expected all keys, with or without the deleted one, found {said}")
+    admin.expect(1, "", "repair", "--peer", 3, "--full", at=peer)
+    admin.expect(2, "--full requires --peer", "repair", "--full", at=peer)
+
+
 def run(given, random):
+    admin = Admin(given)
     peers_with_different_methods_warn(given)
     for _ in range(given.rounds):
         with Cluster(given.program) as cluster:
@@ -68,13 +79,17 @@ def run(given, random):
             set_link(peers, "UP")
             within(10, lambda: compare(given, cluster, peers)[0] == 0, "no differences with a link")
             roots = roots_in(compare(given, cluster, peers)[1])
-            write(peers[0], "PHOENIX.REPAIR")
+            admin.expect(0, "has begun", "repair", at=peers[0])
             within(10, lambda: all({each.status()["merkle_root"]} == roots for each in peers), "the root of phoenix-admin diff in each status")
+            check_repair(admin, peers[0])
+            admin.expect(0, "All members have converted", "finalize-upgrade", at=peers[0])
             status, said = compare(given, cluster, [peers[0], peers[0]])
             expect(status == 2 and "at both addresses" in said, f"expected an error about one node, found {status}: {said}")
             cluster.secret_file.write_text("another secret of the same length")
             status, said = compare(given, cluster, peers)
             expect(status == 2 and "secret" in said, f"expected an error about the secret, found {status}: {said}")
+            said = admin.expect(3, "give the file that the nodes have", "health", at=peers[0])
+            expect(said.count("\n") == 1, f"expected one line about the secret, found {said}")
 
 
 if __name__ == "__main__":

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Tests phoenix-admin raft: the status of a Raft group, and its recovery after data directories were damaged, copied or lost.
+"""Tests phoenix-admin raft: the status of a Raft group, changes of its members, and its recovery after data directories were
+damaged, copied or lost.
 
   recovery.py PHOENIX_PEER [--seed N] [--short]
 
 phoenix-admin must be in the same build or installation.
 """
 
+import json
 import shutil
 import subprocess
 import time
@@ -13,25 +15,24 @@ import time
 import search_path  # noqa: F401
 import judge
 from judge import expect, say
-from peers.processes import HOST, Cluster, best_of, expect_timely, within
+from peers.processes import Cluster, best_of, expect_timely, within
 from peers.resp import ReplyError
-from raft_group import Admin, ask, leader_of, start_group, status_of, until_served
+from raft_group import Admin, access_to, ask, leader_of, start_group, status_of, until_served
 
 VALUE = "a value that is easy to find on the disk"
 
 
 class Operator:
+    """Runs phoenix-admin raft, by default with the addresses of all peers."""
+
     def __init__(self, given, peers):
-        self.program, self.peers = judge.program_beside(given.program, "admin"), peers
+        self.admin, self.peers = Admin(given), peers
 
     def run(self, *words, at=None):
-        addresses = [f"{HOST}:{peer.port}" for peer in (self.peers if at is None else at)]
-        done = subprocess.run([self.program, "raft", *words, *addresses], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
-        return done.returncode, done.stdout
+        return self.admin.run("raft", *words, at=self.peers if at is None else at)
 
     def expect(self, status, text, *words, at=None):
-        found, said = self.run(*words, at=at)
-        expect(found == status and text in said, f"expected status {status} and '{text}' from phoenix-admin raft {words}, found {found}:\n{said}")
+        self.admin.expect(status, text, "raft", *words, at=self.peers if at is None else at)
 
 
 def refusal_of(peer, *command):
@@ -71,12 +72,13 @@ def until_all_vote(peers):
         expect(until_served(peer, "GET", "raft:tea") == VALUE, f"expected the value at {peer.name}")
 
 
-def transfer(peers, asked, heir):
+def transfer(peers, heir, request):
     """Makes `heir` the leader. If `heir` is paused for an election timeout, the transfer fails, or another peer takes over."""
-    refusal = refusal_of(asked, "PHOENIX.RAFT", "TRANSFER", heir.number)
-    expect(refusal == "no error, but OK" or "did not take over" in refusal, f"expected a transfer, found {refusal}")
-    expect_timely(refusal == "no error, but OK" and leader_of(peers) is heir and "raft_role:leader" in ask(heir, "INFO", "raft"),
-                  f"expected {heir.name} to lead after a transfer ({refusal})")
+    said = request()
+    has_moved = said in ("no error, but OK", f"Node {heir.number} leads the group.\n")
+    expect(has_moved or "did not take over" in said, f"expected a transfer, found {said}")
+    expect_timely(has_moved and leader_of(peers) is heir and "raft_role:leader" in ask(heir, "INFO", "raft"),
+                  f"expected {heir.name} to lead after a transfer ({said})")
 
 
 def check_commands(peers, operator):
@@ -85,18 +87,35 @@ def check_commands(peers, operator):
     operator.expect(0, "leader", "status")
     operator.expect(1, "a majority of the voters answers (nodes 1,2,3 of 1,2,3)", "recover")
     expect("exists already" in refusal_of(first, "PHOENIX.RAFT", "BOOTSTRAP"), "expected a second group to be refused")
-    operator.expect(2, "address 1: expected HOST:PORT", "recover", "nowhere")
-    operator.expect(2, "ADDRESS is required", "status", at=[])
-    operator.expect(0, "HOST:PORT", "--help", at=[])
+    operator.expect(2, "ADDRESS: expected HOST:PORT", "recover", "nowhere")
+    operator.expect(2, "ADDRESS is required", "status", *access_to(first), at=[])
+    operator.expect(0, "--listen addresses", "status", "--help", at=[])
     for surplus in ("BOOTSTRAP", "a", "b"), ("STATUS", "a"), ("ADD", 3, "a"), ("ADD", 3, "PRIORITY", -1), ("RESOLVE", "1-"):
         expect(refusal_of(first, "PHOENIX.RAFT", *surplus).startswith("ERR expected"), f"expected {surplus} to be refused")
     ask(second, "PHOENIX.RAFT", "ADD", 3, "LEARNER", "PRIORITY", 7)
     learners = status_of(second)["learners"]
     expect(learners == [f"node=3 disk={status_of(third)['disk']} priority=7"], f"expected a learner, found {learners}")
     ask(second, "PHOENIX.RAFT", "ADD", 3)
-    best_of(3, transfer, peers, third, second)
+    best_of(3, transfer, peers, second, lambda: refusal_of(third, "PHOENIX.RAFT", "TRANSFER", 2))
     until_all_vote(peers)
     expect(status_of(third)["leader_reason"] and status_of(third)["events"], "expected the status to explain the change of the leader")
+
+
+def check_changes(peers, operator):
+    first, second, third = peers
+    operator.expect(1, "exists already", "bootstrap", at=first)
+    operator.expect(1, "expected one of the groups keys, found tea", "remove", 3, "--group", "tea", at=first)
+    operator.expect(0, "Node 3 is no member", "remove", 3, at=first)
+    expect([each.split()[0] for each in status_of(second)["voters"]] == ["node=1", "node=2"], "expected two voters")
+    operator.expect(0, "Node 3 is a member", "add", 3, "--learner", "--priority", 7, at=second)
+    learners = status_of(second)["learners"]
+    expect(learners == [f"node=3 disk={status_of(third)['disk']} priority=7"], f"expected a learner, found {learners}")
+    operator.expect(0, "Node 3 is a member", "add", 3, at=second)
+    until_all_vote(peers)
+    best_of(3, transfer, peers, first, lambda: operator.run("transfer", 1, at=third)[1])
+    found = json.loads(operator.admin.expect(0, VALUE, "get", "raft:tea", "--group", "keys", at=third))
+    expect([found["value"], found["revision"]] == ask(first, "PHOENIX.RAFT", "REVISION", "raft:tea"), f"expected the key, found {found}")
+    operator.admin.expect(1, "the group lacks this key", "get", "raft:coffee", "--group", "keys", at=third)
 
 
 def change_byte(peers):
@@ -180,7 +199,7 @@ def lose_all(peers, operator, admin, folder):
         shutil.rmtree(peer.data)
         peer.command += ["--restore", str(folder / "monday")]
     start(peers)
-    until_served(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
+    within(30, lambda: operator.run("bootstrap", at=peers[0])[0] == 0 or time.sleep(0.2), "a new group")
     add_to(peers[0], peers[1:])
     until_all_vote(peers)
     ask(peers[1], "SET", "raft:last", "2")
@@ -215,6 +234,7 @@ def judge_recovery(given, _):
         operator = Operator(given, peers)
         ask(peers[0], "SET", "raft:tea", VALUE)
         check_commands(peers, operator)
+        check_changes(peers, operator)
         change_byte(peers)
         say("a changed byte was noticed")
         copy_one(peers, operator)

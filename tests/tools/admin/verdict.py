@@ -18,20 +18,12 @@ import judge
 from judge import expect, say
 from peers.processes import HOST, Cluster, free_ports, within
 from peers.resp import ReplyError
-from raft_group import ask, start_group, until_served
+from raft_group import Admin, ask, start_group, until_served
 
 OK, DEGRADED, DOWN, NO_VERDICT = range(4)
 
 
-class Operator:
-    def __init__(self, program):
-        self.program = judge.program_beside(program, "admin")
-
-    def run(self, *words):
-        words = [f"{HOST}:{each.port}" if hasattr(each, "port") else each for each in words]
-        done = subprocess.run([self.program, *words], capture_output=True, text=True, timeout=90, env={})
-        return done.returncode, done.stdout + done.stderr
-
+class Operator(Admin):
     def sees(self, peer, status, first_line, before_each_try=lambda: None):
         """Waits until the verdict at `peer` has this status and this first line."""
         last = None
@@ -39,14 +31,14 @@ class Operator:
         def is_right():
             nonlocal last
             before_each_try()
-            last = self.run("health", peer)
+            last = self.run("health", at=peer)
             return last[0] == status and re.match(first_line, last[1].partition("\n")[0])
 
         within(40, is_right, lambda: f"the status {status} and '{first_line}' at {peer.name}, found {last}")
         say(last[1].partition("\n")[0])
 
     def is_told(self, peer, status, text, *options):
-        found = self.run("may-stop", peer, *options)
+        found = self.run("may-stop", *options, at=peer)
         expect(found[0] == status and text in found[1], f"expected may-stop to say '{text}' at {peer.name}, found {found}")
 
 
@@ -85,7 +77,7 @@ def check_cut_and_killed(cluster, operator, is_short):
         set_link(one, "UP", two, three)
         operator.sees(one, OK, "ok")
         three.process.send_signal(signal.SIGSTOP)
-        status, text = operator.run("health", one)
+        status, text = operator.run("health", at=one)
         expect(status != OK and re.match(r"\w+: node 3 is (linked, but silent|down or cut off)", text),
                f"expected the frozen peer to be named, found {text}")
         say(text.partition("\n")[0])
@@ -103,7 +95,7 @@ def check_cut_and_killed(cluster, operator, is_short):
     if not is_short:
         operator.sees(one, DOWN, r"down: nodes 2, 3 are down \(.*; the Raft group keys has no majority")
     operator.is_told(one, 0, "may stop") # the majority is lost anyway
-    expect(operator.run("health", two)[0] == NO_VERDICT, "expected a distinct status for a peer that cannot be reached")
+    expect(operator.run("health", at=two)[0] == NO_VERDICT, "expected a distinct status for a peer that cannot be reached")
 
 
 def check_shards_and_http(cluster, operator, _):
@@ -129,6 +121,8 @@ def check_shards_and_http(cluster, operator, _):
     lost = [shard["replicas"] for shard in found["keyspaces"][0]["shards"] if not shard["serving"]]
     expect(found["level"] == "down" and found["problems"][0]["node"] == 3 and lost and lost == [[3]] * len(lost) and
            [each["answered"] for each in found["members"]] == [True, True, False], f"expected node 3 to be missing in {found}")
+    printed = json.loads(operator.expect(DOWN, "", "health", "--json", at=one))
+    expect(printed.keys() == found.keys() and printed["problems"][0]["node"] == 3, f"expected the same form, found {printed}")
     metrics = get("/metrics")
     expect('phoenix_health_level{area="members"} 2' in metrics and "phoenix_health_tolerated_failures 0" in metrics,
            "expected the gauges to have the verdict")
@@ -160,7 +154,7 @@ def check_dead_voters(cluster, operator, _):
         peer.stop()
     operator.sees(peers[0], DEGRADED, "degraded: nodes 4, 5 are down")
     expect(health_of(peers[0])["tolerated_failures"] == 0, "expected three of five voters to tolerate no failure")
-    status, text = operator.run("raft", "status", *peers[:3])
+    status, text = operator.run("raft", "status", at=peers[:3])
     expect(status == 1 and "only 3 of 5 voters" in text, f"expected raft status to warn, found {status} and {text}")
 
 
@@ -248,7 +242,7 @@ def main(given, _):
                    check_wrong_secret, check_full_memory, check_full_disk, partial(check_full_disk, durability="memory")]
     for check in checks:
         with Cluster(given.program) as cluster:
-            check(cluster, Operator(given.program), given.short)
+            check(cluster, Operator(given), given.short)
 
 
 if __name__ == "__main__":

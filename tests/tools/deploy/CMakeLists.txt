@@ -4,3 +4,6 @@ foreach(judge IN ITEMS alerts pods_in_order systemd_unit)
     "$<TARGET_FILE:phoenix-peer>" --short)
   set_tests_properties(tools/deploy/${judge} PROPERTIES SKIP_RETURN_CODE 77 COST 10)
 endforeach()
+phoenix_command_test(tools/deploy/example_daemon "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/example_daemon.py"
+  "$<TARGET_FILE:phoenix-peer>" "$<TARGET_FILE:example_catalog>" --short)
+set_tests_properties(tools/deploy/example_daemon PROPERTIES SKIP_RETURN_CODE 77 COST 10)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Each query of the Grafana dashboard returns data from a real Prometheus that scrapes three peers under load, and the
-alert on refused scripts names the prefix. Takes about 15 s, and is not part of CI."""
+"""Each query of the Grafana dashboard returns data from a real Prometheus that scrapes three peers under load. Takes
+about 15 s, and is not part of CI. example_daemon.py checks each panel with another daemon."""
 
 import json
 import math
@@ -18,14 +18,20 @@ DASHBOARD = ROOT / "tools/deploy/dashboard.json"
 VARIABLES = {"$__rate_interval": "10s", "$job": "phoenix", "$instance": ".*"}
 
 
-def queries():
+def panels():
+    """Returns the queries of each panel and variable, by its name."""
     dashboard = json.loads(DASHBOARD.read_text())
-    found = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
+    found = {panel["title"]: [target["expr"] for target in panel["targets"]] for panel in dashboard["panels"]}
     # label_values() is a function of Grafana.
     for variable in dashboard["templating"]["list"]:
         if match := re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]):
-            found.append(f'count by ({match[2]}) ({match[1]})')
-    return [re.sub(r"\$\w+", lambda name: VARIABLES[name[0]], each) for each in found]
+            found[variable["name"]] = [f'count by ({match[2]}) ({match[1]})']
+    return {name: [re.sub(r"\$\w+", lambda used: VARIABLES[used[0]], each) for each in expressions]
+            for name, expressions in found.items()}
+
+
+def queries():
+    return [each for expressions in panels().values() for each in expressions]
 
 
 def make_load(peers):

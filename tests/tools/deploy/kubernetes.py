@@ -47,7 +47,7 @@ buildah push peer docker-archive:peer.tar:phoenix-peer:1.0"""
 BOOT = """install -D -m 644 -t tools/deploy kubernetes*.yaml
 install phoenix-admin /usr/local/bin
 exec ./kubernetes_node.sh"""
-ADMIN = "kubectl exec {pod} -- phoenix-admin {command} 127.0.0.1:6379 --password-file /etc/phoenix/password"
+ADMIN = "kubectl exec {pod} -- phoenix-admin {command} 127.0.0.1:7901 --cluster phoenix --secret-file /etc/phoenix/secret"
 PATIENCE = 600  # seconds for anything that must happen
 HOLD = 45  # seconds for which a fault lasts: longer than the caches of DNS, and shorter than the hook's wait
 OUTAGE_MAX = 15  # seconds without a consensus write. Far below HOLD, so that a lost majority cannot pass

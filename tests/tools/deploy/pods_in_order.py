@@ -64,7 +64,7 @@ class Pod(Process):
         run(*self.inside(sys.executable, "-Sc", f"import socket; socket.sethostname('{name}')"))
         arguments = re.findall(r"^ +- (--\S+)$", MANIFEST, re.M)
         command = self.inside(cluster.program, *arguments, "--placed-prefix=placed:", "--placed-shards=8")
-        super().__init__(name, command, int(setting(r"name: redis, containerPort: (\d+)")), cluster.folder / f"{name}.log")
+        super().__init__(name, command, int(setting(r"name: clients, containerPort: (\d+)")), cluster.folder / f"{name}.log")
         cluster.others.append(self)
 
     def inside(self, *words):
@@ -133,8 +133,11 @@ class StatefulSet:
 
     def leave(self, ordinal):
         pod = self.pods[ordinal]
-        run("timeout", 120, *pod.inside(judge.program_beside(self.cluster.program, "admin"), "leave", f"127.0.0.1:{pod.port}",
-                                        "--password-file", "/etc/phoenix/password"))
+        # `leave` gets the address and the login of the preStop hook. That hook must not hold a pod that has left.
+        hook = setting(r"phoenix-admin (may-stop .*)").split()
+        admin = judge.program_beside(self.cluster.program, "admin")
+        run("timeout", 150, *pod.inside(admin, "leave", hook[1], *hook[hook.index("--cluster"):]))
+        run("timeout", 150, *pod.inside(admin, *hook))
         until(lambda: not pod.passes("readiness") and "not_member" in pod.reason, f"{pod.name} not to be ready")
         until(lambda: pod.passes("liveness"), f"{pod.name} to be alive")
 

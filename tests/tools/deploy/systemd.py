@@ -52,7 +52,8 @@ def check_socket_and_backup(machine):
                  "a member of the group reads over the Unix socket")
     expect_equal(machine.run(f"{client} find /etc/phoenix/secret /etc/phoenix/server.key -readable"), "",
                  "that member can read no key")
-    machine.run("phoenix-admin backup monday unix:/run/phoenix/peer.sock && phoenix-admin verify monday\n"
+    machine.run("phoenix-admin backup monday 127.0.0.1:7901 --cluster phoenix --secret-file /etc/phoenix/secret\n"
+                "phoenix-admin verify monday\n"
                 f"{TLS_CLIENT} del tea\n"
                 "systemctl stop phoenix-peer && rm -r /var/lib/phoenix/data\n"
                 "install -o phoenix -m 600 monday /srv/backups\n"
@@ -99,7 +100,7 @@ def check(package, root, work):
         check_priorities(machine)
         check_package(machine, install)
 
-    alone = configure('listen = ["127.0.0.1:7901"]\npeer = ["127.0.0.1:7902"]\nbootstrap-expect = 3\n')
+    alone = configure('peer = ["127.0.0.1:7902"]\nbootstrap-expect = 3\n')
     with Machine(root, install + alone + start.replace(" --now", "") + BOOT, [package]) as machine:
         machine.until(booted, "multi-user.target to be reached beside a peer that cannot join")
         machine.until("systemctl show --value --property StatusText phoenix-peer | grep .", "the peer to report its state")

@@ -67,7 +67,8 @@ def check_priorities(cluster, log_format, is_journal):
     resp, = free_ports(1)
     # The low limit causes a warning.
     command = ["prlimit", "--nofile=512", "env", "-C", cluster.folder, f"JOURNAL_STREAM={stream.st_dev}:{stream.st_ino}",
-               *unit_command(cluster), "--resp", f"{HOST}:{resp}", "--metrics", f"{HOST}:0", "--log-format", log_format]
+               *unit_command(cluster), "--resp", f"{HOST}:{resp}", "--listen", f"{HOST}:0", "--metrics", f"{HOST}:0",
+               "--log-format", log_format]
     peer = Process("the service", command, resp, log).start()
     cluster.others.append(peer)
     within(60, lambda: "metrics at" in peer.log_text(), lambda: f"the peer to start, found {peer.log_text()}")
@@ -83,7 +84,7 @@ def check_notifications(cluster, address):
     listen, resp = free_ports(2)
     other = cluster.add(2, listen, [], cluster="phoenix")
     command = ["env", "-C", cluster.folder, f"NOTIFY_SOCKET={address}", *unit_command(cluster),
-               "--resp", f"{HOST}:{resp}", "--metrics", f"{HOST}:0", "--peer", f"{HOST}:{listen}"]
+               "--resp", f"{HOST}:{resp}", "--listen", f"{HOST}:0", "--metrics", f"{HOST}:0", "--peer", f"{HOST}:{listen}"]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(re.sub("^@", "\0", address))
         peer = Process("the service", command, resp, cluster.folder / "service.log").start()

@@ -3,7 +3,7 @@
 
   access.py PHOENIX_PEER [--testssl] [--install] [--short]
 
-The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-admin and phoenix-bench. Replies about
+The clients are redis-cli, redis-py, openssl s_client, Python's ssl and phoenix-bench. Replies about
 logins are compared with those of redis-server. A part whose program is missing is left out, with a note.
 --testssl also lets testssl.sh examine the TLS port, which takes minutes. --install first installs the Debian packages.
 """
@@ -15,6 +15,7 @@ import socket
 import ssl
 import stat
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import search_path  # noqa: F401
@@ -24,6 +25,7 @@ from expired import make_expired
 from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Failed, Process, expect_timely, free_ports, within
 from peers.resp import ReplyError
+from raft_group import access_to
 
 PACKAGES = ("redis-server", "redis-tools", "python3-redis", "testssl.sh")
 IDENTITY = ("--cacert", "authority.crt", "--cert", "ann.crt", "--key", "ann.key")
@@ -98,7 +100,8 @@ def exchange(connection, request):
 
 def make_certificates():
     certs = ROOT / "scripts" / "certs"
-    subprocess.run([certs, ".", f"server=localhost,{HOST}", "ann", "bob", "revoked", "expired"], check=True)
+    subprocess.run([certs, ".", f"server=localhost,{HOST}", "ann", "bob", "revoked", "expired",
+                    "admin=phoenix://loopback/admin"], check=True)
     subprocess.run([certs, ".", "--revoke", "revoked"], check=True)
     subprocess.run([certs, "foreign", "eve"], check=True)
     make_expired(Path.cwd(), "expired")
@@ -138,11 +141,9 @@ def check_clients(peer):
 
 
 def check_tools(peer, raft, bench):
-    address, admin = f"{HOST}:{peer.tls_port}", {"REDISCLI_AUTH": "sesame"}
-    login = ("--tls", *IDENTITY)
-    expect_in("last entry", output_of(*raft, "status", *login, "--password-file", "password", address))
-    expect_in("last entry", output_of(*raft, "status", "unix:peer.sock", environment=admin))
-    expect_in("omit --tls", output_of(*raft, "status", *login, "unix:peer.sock", environment=admin))
+    admin, login = {"REDISCLI_AUTH": "sesame"}, ("--tls", *IDENTITY)
+    # The password and the certificates of Redis clients do not apply to phoenix-admin.
+    expect_in("last entry", output_of(*raft, "status", *access_to(peer), f"{HOST}:{peer.listen}"))
     test = (bench, "-c", HOST, "-p", peer.tls_port, "resp", "-t", 0.1, "-O", 0, "-n", 10, "-P", 2, "--json")
     text = output_of(*test, *login, "--password-file", "password")
     expect(text.startswith("{") and json.loads(text)["options"]["tls"], f"expected a result of phoenix-bench, found {text}")
@@ -152,36 +153,42 @@ def check_tools(peer, raft, bench):
 
 def check_recovery(peer, raft):
     """phoenix-admin raft counts a peer as lost only if nothing accepts connections at its address."""
-    secure, plain, nobody = (f"{HOST}:{port}" for port in (peer.tls_port, peer.port, free_ports(1)[0]))
-    tls, admin = ("--tls", *IDENTITY), ("--password-file", "password")
-    with socket.create_server((HOST, 0)) as frozen:
-        for options, address, words in (
-                (admin, secure, "needs --tls"),
-                ((), secure, "needs --tls"),
-                ((*tls, *admin, "--sni", "other"), secure, "other names"),
-                ((*tls, *admin, "--cert", "revoked.crt", "--key", "revoked.key"), secure, ""),
-                ((*tls, *admin), plain, ""),
-                ((), plain, "NOAUTH"),
-                (("--password-file", "wrong"), plain, "WRONGPASS"),
-                ((), f"{HOST}:{frozen.getsockname()[1]}", "has not replied")):
-            text = output_of(*raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": ""})
-            expect(text.startswith(f"phoenix-admin raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
-            expect_timely(words in text, f"expected '{words}', found {text}")
-    text = output_of(*raft, "status", secure, nobody, "unix:absent.sock")
-    for words in f"\n{secure}: the server has ", f"no answer from {nobody}", "no answer from unix:absent.sock":
+    node, clients, nobody = (f"{HOST}:{port}" for port in (peer.listen, peer.tls_port, free_ports(1)[0]))
+    access = access_to(peer)
+    Path("other-secret").write_text("another secret of the same length")
+    certificate = ("--node-certificate", "admin.crt", "--node-key", "admin.key", "--node-authorities", "authority.crt")
+    for options, address, words in (
+            (access, clients, "at the address of its --listen"),
+            ((*access, *certificate), node, ""),
+            (("--cluster", "other", *access[2:]), node, "correct --cluster"),
+            ((*access[:2], "--secret-file", "other-secret"), node, "accepts no secret")):
+        expect_no_recovery(raft, options, address, words)
+    text = output_of(*raft, "status", *access, clients, nobody, "unix:absent.sock")
+    for words in f"\n{clients}: ", f"no answer from {nobody}", "no answer from unix:absent.sock":
         expect_in(words, text)
+
+
+def expect_no_recovery(raft, options, address, words):
+    text = output_of(*raft, "recover", *options, f"{HOST}:{free_ports(1)[0]}", address)
+    expect(text.startswith(f"phoenix-admin raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
+    expect_timely(words in text, f"expected '{words}', found {text}")
+
+
+def check_frozen_peer(raft, access):
+    with socket.create_server((HOST, 0)) as frozen:
+        expect_no_recovery(raft, access, f"{HOST}:{frozen.getsockname()[1]}", "expected a running node")
 
 
 def check_stray_passwords(base, raft, bench, diff):
     for command, words in (
             ((*base, "--requirepass", "open", "sesame"), "Argument 9 was not expected"),
-            ((*base, "--requirepas=sesame"), "Argument 7 was not expected"),
-            ((*raft, "status", "--pass=sesame", "db1:6379"), "Argument 3 was not expected"),
-            ((*raft, "status", "db1:6379", "sesame"), "address 2: expected"),
-            ((raft[0], "backup", "monday", "sesame"), "ADDRESS: expected"),
+            ((*base, "--requirepas=sesame"), "found --requirepas;"),
+            ((*raft, "status", "--cluster", "c", "--pass=sesame", "db1:7901"), "found --pass;"),
+            ((*raft, "status", "--cluster", "c", "db1:7901", "sesame"), "ADDRESS: expected"),
+            ((raft[0], "backup", "--cluster", "c", "monday", "sesame"), "ADDRESS: expected"),
             ((bench, "-c", HOST, "resp", "-a", "sesame"), "Argument 4 was not expected"),
             ((bench, "-c", HOST, "sesame"), "unknown workload"),
-            ((*diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 6 was not expected")):
+            ((*diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "found --secret;")):
         text = output_of(*command)
         expect_in(words, text)
         expect("sesame" not in text, f"expected no password, found {text}")
@@ -339,7 +346,7 @@ def check_options(base):
             (("--config", "cut.toml"), "cut.toml:1: requirepass: expected only on the command line"),
             (("--config", "password.conf"), "password.conf:1: expected TOML"),
             (("--config", "user.conf"), "user.conf:1: expected TOML"),
-            (("--users", "password"), "was not expected"),
+            (("--users", "password"), "Expected a known flag, found --users"),
             (("--config", "unknown.toml"), "unknown.toml:1: "),
             (("--config", "valid.toml"), "the options are valid"),
             (("--unixsocket", "password"), "found another file"),
@@ -373,6 +380,9 @@ def check(given, _):
         (cluster.folder / "password").write_text("sesame\n")
         (cluster.folder / "wrong").write_text("tea\n")
         base = (given.program, "--id", 9, "--cluster", "c", "--secret-file", cluster.secret_file)
+        bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
+        raft, diff = (admin, "raft"), (admin, "diff")
+        frozen = ThreadPoolExecutor(1).submit(check_frozen_peer, raft, base[3:]) # waits for 10 s
         plain = start(cluster)
         lenient = start_with_tls(cluster, "--tls-auth-clients", "optional", "--tls-protocols", "TLSv1.2 TLSv1.3",
                                  "--requirepass-file", "password")
@@ -389,8 +399,6 @@ def check(given, _):
         if has("ip"):
             check_protected_mode(plain, lenient)
         check_clients(strict)
-        bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
-        raft, diff = (admin, "raft"), (admin, "diff")
         check_tools(strict, raft, bench)
         check_recovery(strict, raft)
         check_stray_passwords(base, raft, bench, diff)
@@ -398,6 +406,7 @@ def check(given, _):
         check_reload(strict)
         check_rotation(cluster, base)
         check_unix_socket(cluster, strict, base)
+        frozen.result()
         if given.testssl:
             run_testssl(cluster)
 

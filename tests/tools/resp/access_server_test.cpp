@@ -3,10 +3,10 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/detail/client_source.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "command_bench.hpp"
-#include <resp/login/client_source.hpp>
 #include <resp/login/login_throttle.hpp>
 #include <resp/protocol/client_stream.hpp>
 #include <resp/server/client_ports.hpp>
@@ -215,11 +215,11 @@ std::string set_request(std::size_t value_bytes) {
 BOOST_AUTO_TEST_CASE(only_loopback_addresses_and_unix_sockets_are_local) {
     for (const char* const each :
          {"127.0.0.1:1", "127.8.9.10:1", "[::1]:1", "[::ffff:127.0.0.1]:1", "unix:/run/s"}) {
-        BOOST_TEST(is_local_client(net::endpoint::parse(each)), each);
+        BOOST_TEST(replication::detail::is_local_client(net::endpoint::parse(each)), each);
     }
     for (const char* const each :
          {"10.0.0.127:1", "128.0.0.1:1", "[::]:1", "[::ffff:10.0.0.1]:1", "[::127.0.0.1]:1", "[7f00::1]:1"}) {
-        BOOST_TEST(!is_local_client(net::endpoint::parse(each)), each);
+        BOOST_TEST(!replication::detail::is_local_client(net::endpoint::parse(each)), each);
     }
 }
 

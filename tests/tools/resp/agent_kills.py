@@ -5,11 +5,12 @@
 
 In each round, three nodes append to two logs until all of them are killed. In some rounds, the nodes are cut off from
 each other. After some rounds, one node loses its directory, which only the durability `replicated` must survive.
-Finally, two nodes make a conflict, which is listed and resolved through phoenix-peer.
+Finally, two nodes make a conflict, which is listed and resolved with phoenix-admin.
 """
 
 import argparse
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -21,7 +22,7 @@ from pathlib import Path
 import search_path  # noqa: F401
 import judge
 from peers.processes import ENDS_WITH_US, HOST, Cluster, free_ports
-from peers.resp import ReplyError
+from raft_group import Admin, until_served
 
 NODES = (1, 2, 3)
 FIELDS = ("disk", "replicated")
@@ -55,46 +56,47 @@ def check(node, acknowledged, when):
             sys.exit(f"{when}: expected each acknowledged entry of `{field}` once; {len(lost)} are lost: {lost[:10]}")
 
 
-def resolve_a_conflict(nodes, addresses, operator):
+def resolve_a_conflict(nodes, conflicts):
+    """conflicts(number, words...) runs phoenix-admin conflicts at a node."""
     def listed(number):
-        return operator("PHOENIX.CONFLICTS", "LIST", addresses[number])["conflicts"]
+        status, said = conflicts(number, "list")
+        judge.expect(status == (1 if said else 0), f"expected a list of conflicts, found {status}: {said}")
+        return said
 
-    def resolve(ticket):
-        try:
-            return operator("PHOENIX.CONFLICTS", "RESOLVE", addresses[3], "books.owner", "7", ticket, 1)
-        except ReplyError as refused:
-            return str(refused)
-
-    judge.expect(listed(3) == [], "expected no conflict before the writes")
-    for number, command in ((1, "cut"), (2, "cut"), (2, "claim bob"), (1, "claim ann"), (1, "heal"), (2, "heal")):
+    judge.expect(listed(3) == "", "expected no conflict before the writes")
+    for number, command in ((1, "cut"), (2, "cut"), (2, "claim bob"), (1, "claim zoë"), (1, "heal"), (2, "heal")):
         ask(nodes[number], command, "ok")
     for node in nodes.values():
-        ask(node, "owner", "ann", "bob")  # waits until the node has both writes
+        ask(node, "owner", "zoë", "bob")  # waits until the node has both writes
     found = listed(3)
-    judge.expect(len(found) == 1 and listed(1) == listed(2) == found, f"expected one conflict on all nodes, found {found}")
-    conflict = found[0]
-    writes = [(each["number"], each["node"], each["value"].strip('"')) for each in conflict["writes"]]
-    judge.expect((conflict["field"], conflict["agent"], writes) == ("books.owner", "7", [(0, 1, "ann"), (1, 2, "bob")]),
-                 f"expected the writes of nodes 1 and 2, found {conflict}")
+    judge.expect(listed(1) == listed(2) == found, f"expected the same conflict on all nodes, found {found}")
+    conflict = re.fullmatch(r'field books.owner, agent "7", ticket (\d+): .+\n'
+                            r' +write 0, by node 1 at \d+ us: "?zoë"?\n +write 1, by node 2 at \d+ us: "?bob"?\n', found)
+    judge.expect(conflict, f"expected one conflict between the writes of nodes 1 and 2, found {found}")
     # The decision is for the earlier write, which no node would read otherwise.
-    for ticket, expected in ((int(conflict["ticket"]) ^ 1, "has changed"), (conflict["ticket"], "OK"),
-                             (conflict["ticket"], "has no conflict")):
-        found = resolve(ticket)
-        judge.expect(expected in found, f"expected `{expected}` in the reply to RESOLVE, found `{found}`")
+    ticket = int(conflict[1])
+    for given, write, status, words in ((ticket ^ 1, 1, 1, "has changed"), (ticket, "1x", 2, "WRITE: expected"),
+                                        (ticket, 1, 0, "is resolved"), (ticket, 1, 1, "has no conflict")):
+        found = conflicts(3, "resolve", "books.owner", "7", given, write)
+        judge.expect(found[0] == status and words in found[1], f"expected {status} and `{words}` from resolve, found {found}")
     for number, node in nodes.items():
         ask(node, "owner", "bob")
-        judge.expect(listed(number) == [], f"expected no conflict on node {number} after RESOLVE")
+        judge.expect(listed(number) == "", f"expected no conflict on node {number} after the decision")
 
 
 def visit(program, nodes, ports):
     with Cluster(program) as cluster:
-        secret = cluster.folder / "agents-secret"
-        secret.touch(0o600)
-        secret.write_text(SECRET)
-        peer = cluster.add(1, free_ports(1)[0], [], options=["--agents-cluster", "books", "--agents-secret-file", secret])
-        with peer.start().ready().client() as operator:
-            operator("HELLO", 3)
-            resolve_a_conflict(nodes, {each: f"{HOST}:{port}" for each, port in zip(NODES, ports)}, operator)
+        admin, secrets = Admin(argparse.Namespace(program=program)), cluster.folder / "secrets"
+        secrets.write_text(f"a secret that is out of date\n{SECRET}\n")
+        without_fields = cluster.add(1, free_ports(1)[0], [1]).start()
+        resolve_a_conflict(nodes, lambda number, *words: admin.run(
+            "conflicts", *words, f"{HOST}:{ports[number - 1]}", "--cluster", "books", "--secret-file", secrets))
+        address = f"{HOST}:{ports[0]}"
+        admin.expect(2, "accepts no secret", "conflicts", "list", address, "--cluster", "books", "--secret-file", cluster.secret_file)
+        admin.expect(2, "is not in the cluster 'tea'", "conflicts", "list", address, "--cluster", "tea", "--secret-file", secrets)
+        admin.expect(3, "must call serve_administration()", "health", address, "--cluster", "books", "--secret-file", secrets)
+        until_served(without_fields, "INFO", "server")
+        admin.expect(2, "expected a node with fields, but node 1 has none", "conflicts", "list", at=without_fields)
 
 
 def play(given, folder):

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The programs refuse malformed numbers, and take texts literally. The peer's help begins with the common flags.
+An unknown flag and a port in use each give one line that says what to do.
 
   arguments.py PHOENIX_PEER
 
@@ -7,12 +8,14 @@ phoenix-bench and phoenix-admin must be in the same build or installation.
 """
 
 import re
+import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import search_path  # noqa: F401
 import judge
 from judge import expect
-from peers.processes import Cluster
+from peers.processes import HOST, Cluster
 
 MALFORMED = ("2,3", "010", "0x10", "-1", "+4", " 4", "4 ", "4x", "1_0", "1'0", "[4]", '"4"', "nan", "inf", "1e999", "true",
              "", "{}", "18446744073709551620")
@@ -29,10 +32,17 @@ def output_of(*command):
 def check_help(program):
     groups = [(title, re.findall(r"^ {1,10}(?:-\w, *)?(--[\w-]+)", body, re.M))
               for title, body in re.findall(r"^(\w[\w ]*):\n((?:(?: .*)?\n)+)", output_of(program, "--help"), re.M)]
-    expect(groups[:1] == [("Common", COMMON_FLAGS)], f"expected --help to begin with {COMMON_FLAGS}, found {groups[:1]}")
+    expect(groups[0][0] == "Common" and sorted(groups[0][1]) == sorted(COMMON_FLAGS),
+           f"expected --help to begin with {COMMON_FLAGS}, found {groups[:1]}")
     for title, flags in groups:
-        expect(title != "Other", f"expected a group in help.cpp for {flags}")
+        expect(title.lower() != "options", f"expected a group for {flags}")
         expect(len(flags) <= len(COMMON_FLAGS), f"expected a short group, found {title}: {flags}")
+
+
+def expect_one_line(status, words, *command):
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+    expect(done.returncode == status and words in done.stdout and done.stdout.count("\n") == 1,
+           f"expected the status {status} and one line with '{words}', found {done.returncode} and {done.stdout!r}")
 
 
 def check(given, _):
@@ -44,15 +54,22 @@ def check(given, _):
         if words not in output:
             wrong.append(f"{command[0].name} {command[-2:]}: expected {words!r}, found {output!r}")
 
-    with Cluster(given.program) as cluster:
+    with Cluster(given.program) as cluster, socket.create_server((HOST, 0)) as taken, ThreadPoolExecutor(2) as pool:
         peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
         bench, admin = (judge.program_beside(given.program, name) for name in ("bench", "admin"))
-        subcommands = [(admin, name) for name in ("backup", "diff", "frames", "journal", "raft", "verify")]
+        # A peer waits 2 s for a port, so these run beside the other checks.
+        busy = f"{HOST}:{taken.getsockname()[1]}"
+        starts = [pool.submit(expect_one_line, 1, "choose another", given.program, *peer[2:], "--listen", listen, "--resp", resp)
+                  for listen, resp in ((busy, f"{HOST}:0"), (f"{HOST}:0", busy))]
+        expect_one_line(2, "found --colour; see --help", *peer, "--colour", "red")
+        expect_one_line(2, "found --colour; see --help", admin, "leave", busy, *peer[4:], "--colour")
+        subcommands = [(admin, name) for name in ("backup", "conflicts", "diff", "finalize-upgrade", "frames", "get", "health", "journal",
+                                                  "leave", "list", "may-stop", "members", "raft", "repair", "verify", "watch")]
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)
-        for _, name in subcommands:
-            run(name, admin, "bogus")
+        listed = output_of(admin, "bogus")
+        wrong += [f"expected {name} among the subcommands" for _, name in subcommands if name not in listed]
         for command in ((given.program,), (bench,), *subcommands):
             if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(*command, "--help")):
                 wrong.append(f"{command}: expected bind_number() for {lax}")
@@ -76,6 +93,8 @@ def check(given, _):
             run(f"found none at {text}\n", *peer, "--requirepass-file", text)
         run("[[aa]]", admin, "journal", "[[aa]]")
         run("[a,b]", bench, "report", "[a,b]", cluster.folder / "report.html")
+        for start in starts:
+            start.result()
     expect(not wrong, "\n".join(wrong))
 
 

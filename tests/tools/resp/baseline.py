@@ -246,7 +246,7 @@ def record_cluster(given, folder):
             expect_contents(peer, contents)
         save(folder / "keys.json", contents)
         save(folder / "revisions.json", revisions_of(peers[0], contents))
-        Admin(given).expect(0, "consensus keys", "backup", folder / "backup.bin", at=peers[0])
+        Admin(given).expect(0, "Raft group keys", "backup", folder / "backup.bin", at=peers[0])
         for peer in peers:
             peer.kill()
         pack(folder / "directories.tar.xz", [peer.data for peer in peers])

@@ -8,7 +8,7 @@ The steps are those of docs/operating/security.md. The test checks that
 - after each restart, all peers are linked with each other;
 - while certificates and their authority are replaced, no peer restarts, refuses a command, or is without a link;
 - files that do not fit each other, or have expired, change nothing, and a revoked peer loses its links;
-- --check-config and phoenix-admin diff understand certificates.
+- --check-config and phoenix-admin understand certificates.
 Each round replaces the authority once. With --short, the peers do not change back.
 """
 
@@ -154,6 +154,9 @@ def check_tools(cluster, peers, authority):
     admin = judge.program_beside(cluster.program, "admin")
     found = run(admin, "diff", *(f"{HOST}:{peer.listen}" for peer in peers[:2]), "--cluster", CLUSTER, *files("diff"))
     expect(found[0] in (0, 1) and "differ" in found[1], f"expected phoenix-admin diff to compare the peers, found {found}")
+    for name, status, text in ("diff", 0, "node 1: asked"), ("node2", 2, ""):
+        found = run(admin, "members", "list", f"{HOST}:{peers[0].listen}", "--cluster", CLUSTER, *files(name))
+        expect(found[0] == status and text in found[1], f"expected the status {status} with the certificate of {name}, found {found}")
 
 
 def check_bad_files(peers, authority):

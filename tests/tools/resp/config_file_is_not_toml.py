@@ -62,7 +62,7 @@ INVALID = {
     'node-tls = "required"': "expected the paths",
     'unixsocket = "s"\nunixsocketperm = 0o770': "without 0x, 0o or 0b",
     'unixsocket = "s"\nunixsocketperm = 778': "expected an octal number",  # Redis pull request 9607
-    'agents-cluster = "a"\nagents-secret-file = "missing"': "a file that can be read",
+    'requirepass-file = "missing"': "a file that can be read",
 }
 
 
@@ -76,6 +76,8 @@ def check(given, _):
         output = done.stdout.decode(errors="replace")
         if done.returncode != status or not all(each in output for each in words) or "sesame" in output:
             wrong.append(f"{text[:80]!r}: expected {status} and {words}, found {done.returncode} and {output[:300]!r}")
+        if status != 0 and output.count("\n") != 1:
+            wrong.append(f"{text[:80]!r}: expected one line, found {output[:300]!r}")
         return output
 
     with Cluster(given.program) as cluster:

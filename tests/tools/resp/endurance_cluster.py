@@ -114,6 +114,7 @@ class Members:
         self.founders = []
         (cluster.folder / "password").write_text(PASSWORD)
         (cluster.folder / "password").chmod(0o600)
+        certify(cluster.folder / "certificates", f"admin=phoenix://{cluster.name}/admin")
 
     def add(self, count):
         added = [Peer(self.cluster, next(self.numbers)) for _ in range(count)]
@@ -133,8 +134,10 @@ class Members:
         return self.cluster.folder / "backup"
 
     def admin(self, peer, *words):
-        run(*ENDS_WITH_US, "timeout", PATIENCE, self.admin_program, *words, f"{peer.address}:{RESP}",
-            "--password-file", self.cluster.folder / "password")
+        certificates = self.cluster.folder / "certificates"
+        run(*ENDS_WITH_US, "timeout", PATIENCE, self.admin_program, *words, peer.listen, "--cluster", self.cluster.name,
+            "--secret-file", self.cluster.secret_file, "--node-authorities", certificates / "authority.crt",
+            "--node-certificate", certificates / "admin.crt", "--node-key", certificates / "admin.key")
 
     def restore(self):
         """Replaces the cluster by one that starts from the backup. Its peers need the first ids."""

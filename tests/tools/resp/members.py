@@ -15,7 +15,7 @@ import judge
 from judge import expect
 from peers.processes import HOST, Cluster, free_ports, within
 from peers.resp import ReplyError, encode
-from raft_group import ask, until_served
+from raft_group import Admin, ask, until_served
 
 
 def list_of(peer):
@@ -53,9 +53,11 @@ def start(cluster, number, through, has_disk=True):
     return peer.start().ready()
 
 
-def one_round(cluster):
+def one_round(cluster, admin):
     one = start(cluster, 1, None)
-    ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
+    admin.expect(0, "no member list yet\nnode 1: asked\n", "members", "list", at=one)
+    admin.expect(0, "The member list exists", "members", "bootstrap", at=one)
+    admin.expect(1, "no other member can vote", "leave", at=one)
     ask(one, "SET", "deleted", "tea")
     two = start(cluster, 2, one, has_disk=False)
     three = start(cluster, 3, two)
@@ -66,6 +68,10 @@ def one_round(cluster):
     expect_error(three, "already has member list", "PHOENIX.MEMBERS", "BOOTSTRAP")
     expect_error(two, "is running", "PHOENIX.MEMBERS", "REMOVE", 4)
     expect_error(two, "expected PHOENIX.MEMBERS LIST", "PHOENIX.MEMBERS", "REMOVE")
+    admin.expect(1, "is running", "members", "remove", 4, at=two)
+    said = admin.expect(0, f"node 2 at {HOST}:{two.listen}: linked\n", "members", "list", at=four)
+    expect(said.count("\nnode ") == 4 and f"node 4 at {HOST}:{four.listen}: asked, " in said, f"expected four members, found {said}")
+    admin.expect(0, "does not know the voters", "members", "list", at=two)
 
     for other in (1, 2, 3):
         ask(four, "PHOENIX.LINK", "DOWN", other)
@@ -73,7 +79,7 @@ def one_round(cluster):
     four.kill()
     ask(two, "DEL", "deleted")
     until(lambda: list_of(two)["blocked_by"] == 4 and list_of(two)["pinned_bytes"] > 0, "peer 4 to block forgetting")
-    ask(two, "PHOENIX.MEMBERS", "REMOVE", 4)
+    admin.expect(0, "Node 4 is removed.", "members", "remove", 4, at=two)
     until(lambda: list_of(two)["pinned_bytes"] == 0, "the deleted key to be forgotten")
 
     four = start(cluster, 4, two)
@@ -88,6 +94,10 @@ def one_round(cluster):
     expect(one.stop() == 0, "expected a peer that has left to stop without an error")
     until_listed([two, three, four])
     until(lambda: ask(three, "EXISTS", "last") == 1, "the last write of the peer that has left")
+    two.kill()
+    until(lambda: all("not linked" in admin.run("members", "list", at=peer)[1] for peer in (three, four)), "the links to end")
+    until_served(three, "PHOENIX.MEMBERS", "REMOVE", 2)
+    until_listed([three, four])
 
 
 def check_wait_after_writes_without_effect(one, two, three):
@@ -137,7 +147,7 @@ def check_dead_peers(one, two, three):
            "the entry of a client to go away before its command ends")
 
 
-def faults_round(cluster):
+def faults_round(cluster, _):
     one = start(cluster, 1, None)
     ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
     peers = [one, start(cluster, 2, one), start(cluster, 3, one)]
@@ -152,7 +162,7 @@ def main(given, _):
     for _ in range(given.rounds):
         for check in (one_round, faults_round):
             with Cluster(given.program) as cluster:
-                check(cluster)
+                check(cluster, Admin(given))
 
 
 if __name__ == "__main__":

@@ -92,7 +92,7 @@ def check_output(peer, text):
     expect(b"phoenix_node_info" in gzip.decompress(get(peer.metrics, headers={"Accept-Encoding": "gzip"})[1]),
            "expected compressed metrics")
     expect(get(peer.metrics, "/secret")[0] == 404, "expected an unknown path to be refused")
-    expect(get(peer.metrics, "/")[1] == (ROOT / "tools/resp/server/page/page.html").read_bytes(), "expected the status page")
+    expect(get(peer.metrics, "/")[1] == (ROOT / "replication/src/daemon/page/page.html").read_bytes(), "expected the status page")
     expect(get(peer.metrics, "/metrics?a=b")[0] == 200, "expected a query to be ignored")
     with socket.create_connection((HOST, peer.metrics)) as client:
         client.sendall(b"DELETE /metrics HTTP/1.1\r\n\r\n")
@@ -276,7 +276,8 @@ def run(given, _):
         expect(any(stops_at_once(cluster, number) for number in (20, 21, 22)), "expected a lone peer to stop at once")
         check_lag(one, server)
         failed = occupied.result()
-        expect(failed.returncode == 1 and "in use" in failed.stderr, f"expected an error about the address, found {failed}")
+        expect(failed.returncode == 1 and "in use" in failed.stderr and failed.stderr.count("\n") == 1,
+               f"expected one line about the address, found {failed}")
         check_stop_during_scrapes(one)
 
 

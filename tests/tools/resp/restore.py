@@ -11,7 +11,9 @@ with the commands of the guide for copying keys back. Backups pass through files
 import itertools
 import os
 import re
+import select
 import shlex
+import signal
 import subprocess
 import textwrap
 import threading
@@ -26,14 +28,15 @@ from judge import expect, say
 from members import expect_error, until
 from metrics import scrape
 from peers.contents import difference, read_keys
-from peers.processes import HOST, ROOT, Cluster, Process, free_ports, within
+from peers.processes import ENDS_WITH_US, HOST, ROOT, Cluster, Process, free_ports, within
 from peers.resp import ReplyError
 from prefixes import expect_equal
-from raft_group import Admin, Clients, ask, is_outage, start_group, until_served
+from raft_group import Admin, Clients, access_to, ask, is_outage, start_group, until_served
 from recovery import refusal_of
 
 PLACED = ("--placed-prefix", "p:", "--placed-shards", 8, "--placed-factor", 3)
-CHUNK_BYTES = 128 * 1024
+CHUNK_BYTES = 256 * 1024
+LINK_TIMEOUT = 2 # seconds
 # For the prefix of each kind of keys, the number of further copies that make a majority among five peers.
 KINDS = {"": 2, "p:": 1, "raft:": 2}
 DEADLINE = 4_000_000_000
@@ -133,7 +136,8 @@ class Saved:
             with Clients(peers, 1, load.step) as clients:
                 within(PATIENCE, lambda: clients.check() or len(load.confirmed) >= 150, "confirmed writes")
                 self.confirmed = load.confirmed.copy()
-                admin.expect(0, "placed keys, and the consensus keys", "backup", path, "--overwrite", at=peers[1])
+                said = admin.expect(0, "objects in keyspace keys", "backup", path, "--overwrite", at=peers[1])
+                expect("Raft group keys" in said, f"expected the consensus keys to be saved, found {said}")
                 meanwhile = len(load.confirmed) - len(self.confirmed)
             expect(meanwhile > 0, "expected the writes to go on during the backup")
             self.begun = load.begun
@@ -289,7 +293,7 @@ def a_gap_needs_permission(given, admin):
         with first.client() as client:
             for key in "a", "b", "c", "p:a", "p:b", "raft:a":
                 client.pipeline([("SET", key, 1), ("WAIT", 1, 20_000)])
-        admin.expect(0, "3 ordinary keys, 2 placed keys, and the consensus keys", "backup", night, at=second)
+        admin.expect(0, "ordinary objects: 3\nobjects in keyspace keys: 2\nRaft group keys: ", "backup", night, at=second)
         admin.expect(0, "objects in keyspace keys: 2", "verify", night)
         admin.expect(2, "exists already", "backup", night, at=second)
         backup = night.read_bytes()
@@ -298,12 +302,12 @@ def a_gap_needs_permission(given, admin):
         admin.expect(2, "would lack group keys, which lacks this node", "backup", night, "--overwrite", at=second)
         expect(night.read_bytes() == backup, "expected a failed backup to leave the file alone")
         expect_equal(list(cluster.folder.glob("night?*")), [])
-        record = next(second.data.glob(".backup-*.time"))
-        delivered = record.read_text()
+        record = second.data / "last-backup"
+        delivered = until_stored(second)
         admin.expect(1, "NOT SAVED: group keys, which lacks this node", "backup", part, "--partial", at=second)
         admin.expect(0, "NOT SAVED: group keys", "verify", part)
         expect(record.read_text() == delivered, "expected a backup with a gap not to count as the last one")
- 
+
         heir = start_heir(cluster, part, *PLACED)
         expect_equal([until_served(heir, "GET", key) for key in ("a", "p:a", "raft:a")], ["1", "1", None])
         expect("the backup is partial" in heir.log_text(), "expected a warning about the gap")
@@ -329,70 +333,72 @@ def fencing_numbers_can_only_be_raised(admin, peer):
     raised = next_fencing_number(peer)
     admin.expect(0, "exceed 5", "raft", "raise", 5, at=peer)
     for number in 2**52 + 1, 2**64 + 5, "1e9":
-        admin.expect(1, "expected a fencing number from 0 to", "raft", "raise", number, at=peer)
+        admin.expect(2, "NUMBER: expected", "raft", "raise", number, at=peer)
     later = next_fencing_number(peer)
     expect(1_000_000 < raised < later < 1_000_100, f"expected rising numbers just above 1000000, found {raised} and {later}")
 
 
-def staged_files(peer):
-    return [each.name for each in peer.data.glob(".backup-*") if each.suffix != ".time"]
+def until_stored(peer):
+    """Returns the time of the last backup, once the peer has written it to its directory."""
+    record = peer.data / "last-backup"
+    return within(30, lambda: record.exists() and record.read_text(), "the time of the backup to be stored")
 
 
 def last_backup(peer):
     return scrape(peer)["phoenix_last_backup_timestamp_seconds"]
 
 
-def refusal_on(client, *step):
-    try:
-        return f"no error, but {client('PHOENIX.BACKUP', *step)}"
-    except ReplyError as error:
-        return str(error)
+def start_pipe(admin, peer):
+    """Returns phoenix-admin once its backup has begun to arrive. The backup is larger than the pipe."""
+    saving = subprocess.Popen([*ENDS_WITH_US, *admin.command("backup", "-", at=peer)], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    expect(select.select([saving.stdout], [], [], PATIENCE)[0], "expected a backup to begin")
+    return saving
 
 
-def an_abandoned_transfer_leaves_nothing(peer):
-    with peer.client() as client:
-        client("PHOENIX.BACKUP", "BEGIN")
-        expect_equal(len(staged_files(peer)), 1)
-        expect_error(peer, "on one connection", "PHOENIX.BACKUP", "READ")
-    until(lambda: not staged_files(peer), "the staged file to be removed")
-    with peer.client() as client:
-        client.pipeline([("PHOENIX.BACKUP", "BEGIN"), ("PHOENIX.BACKUP", "READ")])
-        expect("to be read" in refusal_on(client, "END"), "expected an early confirmation to be refused")
-        until(lambda: not staged_files(peer), "an error to end the transfer")
-    expect_equal(last_backup(peer), 0)
+def an_abandoned_transfer_leaves_nothing(admin, peer):
+    """The next backup would have to wait if the peer went on with one of these."""
+    for abandon in lambda saving: saving.stdout.close(), subprocess.Popen.kill:
+        with start_pipe(admin, peer) as saving:
+            abandon(saving)
+            expect(saving.wait(30) in (2, -signal.SIGKILL), f"expected the backup to fail, found {saving.returncode}")
+    expect_equal((last_backup(peer), list(peer.data.glob("*backup*"))), (0, []))
 
 
-def a_backup_passes_through_a_pipe(admin, cluster, peer, values):
+def a_backup_passes_through_a_slow_pipe(admin, cluster, peer, values):
     began = time.time()
-    saved = subprocess.run([admin.program, "backup", "-", f"{HOST}:{peer.port}"], capture_output=True, timeout=60)
-    expect(saved.returncode == 0 and b"Saved" in saved.stderr, f"expected a backup, found {saved.stderr}")
-    expect(len(saved.stdout) > 2 * CHUNK_BYTES, "expected a backup of several chunks")
+    saving = start_pipe(admin, peer)
+    expect(time.time() < began + 30, "expected an abandoned backup not to delay the next")
+    time.sleep(LINK_TIMEOUT + 1)
+    backup, said = saving.communicate(timeout=60)
+    expect(saving.returncode == 0 and b"Saved" in said, f"expected a backup, found {said}")
+    expect(len(backup) > 2 * CHUNK_BYTES, "expected a backup of several chunks")
     expect(began - 1 < last_backup(peer) < time.time() + 1, f"expected the time {began}, found {last_backup(peer)}")
     piped = cluster.folder / "piped"
-    piped.write_bytes(saved.stdout)
+    piped.write_bytes(backup)
     expect(ask(start_heir(cluster, piped), "MGET", *values) == list(values.values()), "expected the saved values")
-    until(lambda: not staged_files(peer), "the staged files to be removed")
 
 
-def a_restart_removes_only_staged_files(peer):
-    fence, delivered, foreign = next_fencing_number(peer), last_backup(peer), peer.data / ".backup-loopback-11.1"
-    with peer.client() as client:
-        client("PHOENIX.BACKUP", "BEGIN")
+def a_restart_keeps_the_time_of_the_backup(admin, peer):
+    fence, delivered = next_fencing_number(peer), last_backup(peer)
+    until(lambda: abs(int(until_stored(peer).split()[0]) / 1e6 - delivered) < 0.001, "the time of the latest backup to be stored")
+    with start_pipe(admin, peer) as saving:
         peer.kill()
-    expect_equal(len(staged_files(peer)), 1)
-    foreign.touch() # peers may share a directory
+        said = saving.communicate(timeout=60)[1]
+        expect(saving.returncode == 2 and b"Saved" not in said, f"expected half a backup to fail, found {said}")
     peer.start().ready()
-    expect_equal((staged_files(peer), last_backup(peer)), ([foreign.name], delivered))
+    expect_equal(last_backup(peer), delivered)
     expect(next_fencing_number(peer) > fence, "expected the fencing numbers to stay raised")
 
 
 def the_cron_job_keeps_the_last_files(admin, peer, folder):
     manifest = (ROOT / "tools/deploy/kubernetes-backup.yaml").read_text()
-    script = re.search(r"- \|\n(.*?)\n *resources:", manifest, re.S)[1].replace("--password-file /etc/phoenix/password", "")
+    script = re.search(r"- \|\n(.*?)\n *resources:", manifest, re.S)[1]
+    for flag, value in zip(access_to(peer)[::2], access_to(peer)[1::2]):
+        script = re.sub(rf"{flag} \S+", f"{flag} {value}", script)
     environment = {**os.environ, "KEEP": "2", "PATH": f"{admin.program.resolve().parent}:{os.environ['PATH']}"}
 
     def run(port):
-        command = ["sh", "-ec", script.replace("phoenix:6379", f"{HOST}:{port}")]
+        command = ["sh", "-ec", re.sub(r"\S+:7901", f"{HOST}:{port}", script)]
         status = subprocess.run(command, cwd=folder, env=environment, capture_output=True, timeout=60).returncode
         return status, sorted(os.listdir(folder))
 
@@ -401,7 +407,7 @@ def the_cron_job_keeps_the_last_files(admin, peer, folder):
     for name in *old, old[0] + ".part-abcdef":
         (folder / name).touch()
     expect_equal(run(free_ports(1)[0]), (2, old))
-    status, kept = run(peer.port)
+    status, kept = run(peer.listen)
     expect_equal((status, kept[:-1]), (0, old[-1:]))
     admin.expect(0, "An intact backup", "verify", folder / kept[-1])
 
@@ -412,7 +418,7 @@ def a_full_group_fits_under_the_same_limit(given, admin, cluster, peer):
         number = 0
         while int(info(peer, "used_memory")) < 0.8 * given.limit * MIB:
             client.pipeline([("SET", f"raft:{(number := number + 1)}", "x" * 100_000) for _ in range(10)])
-    admin.expect(0, "the consensus keys", "backup", full, at=peer)
+    admin.expect(0, "Raft group keys", "backup", full, at=peer)
     heir = start_heir(cluster, full, "--memory-max", given.limit * MIB)
     expect_bounded(given, [heir], empty, "the restore of a full group")
     expect_equal([until_served(heir, "EXISTS", f"raft:{each + 1}") for each in range(number)], [1] * number)
@@ -421,20 +427,19 @@ def a_full_group_fits_under_the_same_limit(given, admin, cluster, peer):
 def check_single_peer(given, admin):
     with Cluster(given.program) as cluster:
         port, = free_ports(1)
-        peer, = start_group(cluster, size=1, options=("--memory-max", given.limit * MIB, "--metrics", f"{HOST}:{port}"))
+        peer, = start_group(cluster, size=1, options=("--memory-max", given.limit * MIB, "--metrics", f"{HOST}:{port}",
+                                                      "--link-timeout", 1000 * LINK_TIMEOUT))
         peer.metrics = port
         diskless = cluster.add(2, free_ports(1)[0], [], cluster="diskless").start()
-        values = {f"k{number}": os.urandom(10_000).hex() for number in range(30)}
+        values = {f"k{number}": os.urandom(10_000).hex() for number in range(60)}
         ask(peer, "MSET", *(word for pair in values.items() for word in pair))
-        an_abandoned_transfer_leaves_nothing(peer)
-        a_backup_passes_through_a_pipe(admin, cluster, peer, values)
+        an_abandoned_transfer_leaves_nothing(admin, peer)
+        a_backup_passes_through_a_slow_pipe(admin, cluster, peer, values)
         the_cron_job_keeps_the_last_files(admin, peer, cluster.folder / "job")
         fencing_numbers_can_only_be_raised(admin, peer)
-        a_restart_removes_only_staged_files(peer)
-        admin.expect(2, "--data or --backup-directory", "backup", cluster.folder / "none", at=diskless.ready())
-        diskless.stop()
-        diskless.command += ["--backup-directory", str(cluster.folder)]
-        admin.expect(0, "0 ordinary keys", "backup", cluster.folder / "none", at=diskless.start().ready())
+        a_restart_keeps_the_time_of_the_backup(admin, peer)
+        ask(diskless.ready(), "SET", "tea", "green")
+        admin.expect(0, "ordinary objects: 1\n", "backup", cluster.folder / "memory", at=diskless)
         say("backups pass through pipes, and leave only their time at the peer")
         a_full_group_fits_under_the_same_limit(given, admin, cluster, peer)
 

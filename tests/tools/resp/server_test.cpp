@@ -7,7 +7,6 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "agents/exchange/conflict_server.hpp"
 #include "stopped_clock.hpp"
 #include <resp/server/server.hpp>
 
@@ -503,115 +502,6 @@ net::task<> syncs_with_another_peer(bench& here) {
     co_await net::with_scope(&fetches_all_keys, &here, &there);
 }
 
-/// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
-struct agents_node final : replication::agents::conflict_source {
-    static constexpr std::uint64_t current_ticket = ~std::uint64_t{0};
-
-    static replication::node_options options(std::string cluster, std::string secret) {
-        replication::node_options settings = alone();
-        settings.cluster = std::move(cluster);
-        settings.secret = std::move(secret);
-        settings.listen = net::endpoint::loopback_v4(0);
-        return settings;
-    }
-
-    agents_node(net::loop& owner, std::string cluster, std::string secret)
-        : self(owner, replication::type_registry(), options(std::move(cluster), std::move(secret))) {}
-
-    net::task<std::vector<replication::agents::field_conflict>> conflicts() override { co_return listed; }
-
-    net::task<replication::result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                             std::size_t write) override {
-        is_asked.set();
-        co_await may_decide.wait();
-        if (ticket != current_ticket) {
-            co_return replication::result<>::rejected(replication::errc::conflict, "the ticket is stale");
-        }
-        decision = field + " " + agent + " " + std::to_string(write);
-        co_return result;
-    }
-
-    [[nodiscard]] std::string address() const { return self.local_endpoint().value().to_string(); }
-
-    std::vector<replication::agents::field_conflict> listed{
-        {"w.owner", "w1", current_ticket, "manual", {{7, {10, 0}, "ann"}}}};
-    replication::result<> result;
-    net::event is_asked;
-    net::event may_decide;
-    std::string decision;
-    replication::agents::conflict_server server{*this};
-    replication::node self;
-};
-
-const std::string agents_secret = "the secret of the agents";
-
-net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* agents) {
-    children.spawn(agents->self.run());
-    net::stream peer = co_await net::connect(here->door.local_endpoint());
-    std::string said =
-        co_await ask(peer, "PHOENIX.CONFLICTS LIST " + agents->address() + "\r\n", "omitted\r\n:0\r\n");
-    std::erase(said, '\r');
-    std::ranges::replace(said, '\n', ' ');
-    BOOST_TEST(said ==
-               "*4 $9 conflicts *1 *10 $5 field $7 w.owner $5 agent $2 w1 $6 ticket $20 18446744073709551615 "
-               "$6 reason $6 manual $6 writes *1 *8 $6 number :0 $4 node :7 $7 time_us :10 $5 value $3 ann "
-               "$7 omitted :0 ");
-
-    const std::string resolve = "PHOENIX.CONFLICTS RESOLVE " + agents->address() + " w.owner w1 ";
-    const std::string decision = resolve + "18446744073709551615 1\r\n";
-    co_await peer.write(decision);
-    co_await peer.flush();
-    co_await agents->is_asked.wait();
-    net::stream other = co_await net::connect(here->door.local_endpoint());
-    said = co_await ask(other, "PING\r\n");
-    BOOST_TEST(said == "+PONG\r\n");
-    agents->may_decide.set();
-    said = co_await read_to(peer, "\r\n");
-    BOOST_TEST((said == "+OK\r\n" && agents->decision == "w.owner w1 1"));
-
-    said = co_await ask(peer, resolve + "5 1\r\n");
-    BOOST_TEST(said == "-ERR nothing was changed: the ticket is stale\r\n");
-    said = co_await ask(peer, resolve + "5 -1\r\n");
-    BOOST_TEST(said == "-ERR expected the number of a write from PHOENIX.CONFLICTS LIST, found '-1'\r\n");
-    agents->result = replication::result<>::unknown(replication::errc::unavailable, "no leader");
-    said = co_await ask(peer, decision);
-    BOOST_TEST(said == "-UNKNOWN the conflict may still be resolved: no leader\r\n");
-    agents->result = replication::result<>::unconfirmed(replication::errc::level_not_met, "too few copies");
-    said = co_await ask(peer, decision);
-    BOOST_TEST(said.starts_with("-UNCONFIRMED the conflict is resolved"), said);
-}
-
-net::task<> visits_agents(bench& here) {
-    agents_node agents(here.loop, "agents", agents_secret);
-    agents.server.serve(agents.self.rpc());
-    co_await net::with_scope(&decides_a_conflict, &here, &agents);
-}
-
-net::task<> expect_failed_visit(net::scope& children, bench* here, agents_node* agents,
-                                std::string expected) {
-    children.spawn(agents->self.run());
-    net::stream peer = co_await net::connect(here->door.local_endpoint());
-    const std::string said = co_await ask(peer, "PHOENIX.CONFLICTS LIST " + agents->address() + "\r\n");
-    BOOST_TEST((said.starts_with("-ERR ") && said.find(expected) != std::string::npos), said);
-}
-
-net::task<> visit_fails(bench& here, std::string cluster, std::string secret, std::string expected) {
-    agents_node agents(here.loop, cluster, secret);
-    co_await net::with_scope(&expect_failed_visit, &here, &agents, expected);
-}
-
-net::task<> visits_the_wrong_nodes(bench& here) {
-    co_await visit_fails(here, "agents", agents_secret, "expected a node with fields, but node 1 has none");
-    co_await visit_fails(here, "agents", "quite another secret",
-                         "none of the secrets in --agents-secret-file");
-    co_await visit_fails(here, "others", agents_secret, "is not in the cluster 'agents'");
-}
-
-net::task<> may_not_visit(bench& here) {
-    co_await visit_fails(here, "agents", agents_secret,
-                         "start it with --agents-cluster and --agents-secret-file");
-}
-
 net::task<> brings_a_foreign_token(bench& here) {
     replication::node_options options = alone();
     options.cluster = "another";
@@ -811,19 +701,6 @@ BOOST_AUTO_TEST_CASE(phoenix_sync_fetches_all_keys_of_a_peer) {
 
 BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused_without_waiting) {
     on_a_port(brings_a_foreign_token);
-}
-
-BOOST_AUTO_TEST_CASE(phoenix_conflicts_lists_and_resolves_conflicts_and_blocks_only_its_client) {
-    server_options options;
-    options.agents = {"agents", {"a secret that is out of date", agents_secret}};
-    on_a_port(visits_agents, options);
-}
-
-BOOST_AUTO_TEST_CASE(phoenix_conflicts_says_why_a_visit_failed) {
-    on_a_port(may_not_visit);
-    server_options options;
-    options.agents = {"agents", {agents_secret}};
-    on_a_port(visits_the_wrong_nodes, options);
 }
 
 BOOST_AUTO_TEST_CASE(phoenix_updates_lists_the_last_writes_with_their_commands) {

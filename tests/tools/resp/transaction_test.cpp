@@ -79,15 +79,6 @@ BOOST_AUTO_TEST_CASE(multi_and_quit_are_not_queued_in_a_block) {
     BOOST_TEST((run.last.what == outcome::kind::close));
 }
 
-BOOST_AUTO_TEST_CASE(phoenix_conflicts_is_refused_in_a_block) {
-    bench run;
-    BOOST_TEST(run({"PHOENIX.CONFLICTS", "RESOLVE", "host:7001"})
-                   .starts_with("-ERR expected PHOENIX.CONFLICTS LIST"));
-    BOOST_TEST(run({"MULTI"}) == ok);
-    BOOST_TEST(run({"PHOENIX.CONFLICTS", "LIST", "host:7001"}) == queued);
-    BOOST_TEST(run({"EXEC"}) == "*1\r\n-ERR PHOENIX.CONFLICTS is not allowed inside MULTI\r\n");
-}
-
 BOOST_AUTO_TEST_CASE(wait_returns_immediately_in_a_block) {
     bench run;
     BOOST_TEST(run({"MULTI"}) == ok);

@@ -7,6 +7,7 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include "daemon/standard_streams.hpp"
 #include <bench/compare/compare.hpp>
 #include <bench/options.hpp>
 #include <bench/report/report.hpp>
@@ -36,23 +37,12 @@
 #include <utility>
 #include <vector>
 
-#include <fcntl.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
 namespace phoenix::bench {
 
 namespace {
-
-/// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could get the descriptor of
-/// that stream, and receive its output.
-void keep_standard_streams() noexcept {
-    int opened = 0;
-    while (opened >= 0 && opened <= STDERR_FILENO) {
-        opened = ::open("/dev/null", O_RDWR);
-    }
-    ::close(opened);
-}
 
 net::task<> serve_tests(const program* self, const command* wanted) {
     net::loop& here = co_await net::this_loop();
@@ -212,7 +202,7 @@ const workload& program::find(std::string_view name) const {
 
 int run_program(const program& self, int argc, char** argv) {
     try {
-        keep_standard_streams();
+        replication::detail::keep_standard_streams();
         const parsed_command parsed = parse_command(self, argc, argv);
         return parsed.exit_code ? *parsed.exit_code : run_command(self, parsed.wanted);
     } catch (const std::exception& error) {

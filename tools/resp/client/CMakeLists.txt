@@ -1,4 +1,4 @@
-# The RESP client of phoenix-bench and phoenix-admin.
+# The RESP client of phoenix-bench.
 phoenix_sources(sources)
 add_library(tool_resp_client STATIC ${sources})
 target_include_directories(tool_resp_client PUBLIC "${PROJECT_SOURCE_DIR}/tools")

@@ -1,19 +1,14 @@
 #include "client.hpp"
 
 #include <phoenix/net/connect.hpp>
-#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/parse_number.hpp>
-
-#include <resp/protocol/timeout.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <cstdlib>
-#include <exception>
 #include <fstream>
 #include <optional>
 #include <span>
@@ -58,14 +53,6 @@ constexpr std::uint64_t length_max = std::uint64_t{1} << 32;
     throw refusal(e.what());
 }
 
-/// True if an error of net::connect() means that nothing accepts connections. Others, such as a socket that this user
-/// may not open or a network without a route, say nothing about the server.
-[[nodiscard]] bool means_unreachable(const std::error_code& code) noexcept {
-    constexpr std::array causes{std::errc::connection_refused, std::errc::host_unreachable,
-                                std::errc::timed_out, std::errc::no_such_file_or_directory};
-    return std::ranges::any_of(causes, [&](std::errc each) { return code == each; });
-}
-
 [[nodiscard]] std::string read_password(const std::string& path) {
     if (path.empty()) {
         const char* const inherited = std::getenv("REDISCLI_AUTH");
@@ -104,50 +91,6 @@ constexpr std::uint64_t length_max = std::uint64_t{1} << 32;
     return files;
 }
 
-/// Throws `unreachable` if that is true of all endpoints of `address`. Each of them gets the whole `timeout`.
-[[nodiscard]] net::task<net::stream> reach(std::string address, std::chrono::seconds timeout) {
-    const auto endpoints = co_await resp::try_within(net::resolve_address(std::move(address)), timeout);
-    if (!endpoints) {
-        // Unlike a timeout of a connection, one of a lookup says nothing about the server.
-        throw std::runtime_error("the name server does not answer");
-    }
-    std::string failure;
-    std::exception_ptr doubt;
-    for (const net::endpoint& each : *endpoints) {
-        try {
-            co_return co_await net::with_deadline(net::connect(each), timeout);
-        } catch (const std::system_error& e) {
-            if (means_unreachable(e.code())) {
-                failure = e.what();
-            } else {
-                doubt = std::current_exception();
-            }
-        }
-    }
-    if (doubt) {
-        std::rethrow_exception(doubt);
-    }
-    throw unreachable(failure);
-}
-
-[[nodiscard]] net::task<reply> ask_over(const connector* peers, net::stream socket, std::string address,
-                                        std::vector<std::string> command) {
-    connection opened = co_await peers->log_in(std::move(socket), std::move(address));
-    co_return co_await opened.ask(std::move(command));
-}
-
-[[nodiscard]] net::task<reply> send_request(const connector* peers, std::string address,
-                                            std::vector<std::string> command, std::chrono::seconds timeout) {
-    net::stream socket = co_await reach(address, timeout);
-    auto found =
-        co_await resp::try_within(ask_over(peers, std::move(socket), address, std::move(command)), timeout);
-    if (found) {
-        co_return std::move(*found);
-    }
-    throw std::runtime_error(fmt::format(
-        "the server has accepted the connection, but has not replied within {} s", timeout.count()));
-}
-
 } // namespace
 
 const reply& reply::operator[](std::string_view name) const {
@@ -157,16 +100,6 @@ const reply& reply::operator[](std::string_view name) const {
         }
     }
     throw std::runtime_error(fmt::format("expected the field {} in the reply", name));
-}
-
-bool is_address(const std::string& text) {
-    try {
-        // A URL such as redis://ann@db1:6379 would pass for a host with a port.
-        return net::endpoint::try_parse(text) ||
-               net::host_and_port::parse(text).host.find_first_of("/@") == std::string::npos;
-    } catch (const std::system_error&) {
-        return false;
-    }
 }
 
 std::string printable(std::string_view text) {
@@ -305,22 +238,16 @@ net::task<reply> connection::exchange(std::string request) {
     refuse_reply();
 }
 
-connector::connector(net::loop& here, login_options options)
-    : loop_(&here), options_(std::move(options)), password_(read_password(options_.password_file)) {}
+connector::connector(login_options options)
+    : options_(std::move(options)), password_(read_password(options_.password_file)) {}
 
 net::task<connector> connector::make(login_options options) {
-    net::loop& here = co_await net::this_loop();
-    connector made(here, std::move(options));
+    connector made(std::move(options));
     if (const std::optional<net::tls_files> files = tls_files_of(made.options_)) {
         const net::tls_credentials credentials = co_await net::read_credentials(*files);
         made.tls_ = std::make_unique<net::tls_context>(credentials);
     }
     co_return made;
-}
-
-net::task<connection> connector::connect(std::string address) const {
-    net::stream socket = co_await net::connect_to(address);
-    co_return co_await log_in(std::move(socket), std::move(address));
 }
 
 net::task<connection> connector::log_in(net::stream socket, std::string address) const {
@@ -345,19 +272,6 @@ net::task<connection> connector::log_in(net::stream socket, std::string address)
         co_await made->ask(std::move(auth));
     }
     co_return std::move(*made);
-}
-
-reply connector::ask(const std::string& address, const std::vector<std::string>& command,
-                     std::chrono::seconds timeout) const {
-    try {
-        return loop_->run(send_request(this, address, command, timeout));
-    } catch (const unreachable& e) {
-        throw unreachable(address + ": " + e.what());
-    } catch (const refusal& e) {
-        throw refusal(address + ": " + e.what());
-    } catch (const std::runtime_error& e) {
-        throw std::runtime_error(address + ": " + e.what());
-    }
 }
 
 } // namespace resp_client

@@ -1,10 +1,7 @@
 // A minimal client for RESP 2, the protocol of Redis.
 //
-//   const connector peers = here.run(connector::make(options));
-//   const reply found = peers.ask("10.0.0.1:6379", {"PHOENIX.RAFT", "STATUS"}, 3s);
-//   std::cout << found["role"].text;
-//
-//   connection server = co_await peers.connect("10.0.0.1:6379");       // for several commands, in a coroutine
+//   const connector login = co_await connector::make(options);
+//   connection server = co_await login.log_in(std::move(socket), "10.0.0.1:6379");
 //   const reply info = co_await server.ask(command);
 #pragma once
 
@@ -58,15 +55,6 @@ class error_reply : public refusal {
 public:
     using refusal::refusal;
 };
-
-/// The exception for an address at which nothing accepts connections. No other one suggests that a server is down.
-class unreachable : public std::runtime_error {
-public:
-    using std::runtime_error::runtime_error;
-};
-
-/// True if `text` has the form HOST:PORT or unix:PATH.
-[[nodiscard]] bool is_address(const std::string& text);
 
 /// Replaces each byte that is not printable ASCII with '?', so that a server's text cannot control the terminal.
 [[nodiscard]] std::string printable(std::string_view text);
@@ -131,30 +119,20 @@ private:
     bool has_replied_ = false;
 };
 
-/// Opens connections and logs in. Use it only on the loop that has made it. It must outlive its tasks.
+/// Logs in on new connections. It must outlive its tasks.
 class connector {
 public:
     /// Reads the files. Throws std::runtime_error, which names the flag or the file.
     [[nodiscard]] static phoenix::net::task<connector> make(login_options options);
-
-    /// Throws the errors of net::connect_to(), and those of log_in().
-    [[nodiscard]] phoenix::net::task<connection> connect(std::string address) const;
 
     /// Performs the TLS handshake and the login, if the options ask for them, on a new connection to `address`. Throws
     /// `refusal` if either fails.
     [[nodiscard]] phoenix::net::task<connection> log_in(phoenix::net::stream socket,
                                                         std::string address) const;
 
-    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `unreachable` or
-    /// `refusal`. Throws std::runtime_error after other failures, such as a server that accepts the connection but does
-    /// not reply. All messages begin with `address`.
-    reply ask(const std::string& address, const std::vector<std::string>& command,
-              std::chrono::seconds timeout) const;
-
 private:
-    connector(phoenix::net::loop& here, login_options options);
+    explicit connector(login_options options);
 
-    phoenix::net::loop* loop_;
     login_options options_;
     std::string password_;
     /// Null without TLS.

@@ -9,8 +9,8 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/client_source.hpp>
 
-#include <resp/login/client_source.hpp>
 #include <resp/login/login_throttle.hpp>
 
 #include <array>

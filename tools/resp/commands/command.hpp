@@ -235,8 +235,6 @@ void run_multi(call& c);
 
 // --- conflict_commands.cpp
 
-void run_phoenix_conflicts(call& c);
-
 // --- presence_commands.cpp
 
 void run_phoenix_presence(call& c);

@@ -1,7 +1,6 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include <resp/backup/backup_command.hpp>
 #include <resp/commands/collection_commands.hpp>
 #include <resp/commands/data_commands.hpp>
 #include <resp/commands/pubsub_commands.hpp>
@@ -120,10 +119,6 @@ constexpr std::array commands{
             "Sets when a key expires, in milliseconds since 1970."},
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, unix_millis>, "generic",
             "Returns when a key expires, in milliseconds since 1970."},
-    command{"phoenix.backup", -2, static_cast<unsigned>(flag::admin), 0, 0, 0, run_phoenix_backup, "cluster",
-            "Sends a backup of all keys, for phoenix-admin."},
-    command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
-            "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
             "Removes a node that is down from the members: id [FOREVER|ACCEPT-LOSS] [FORCE]."},
     command{"phoenix.health", -1, administrative, 0, 0, 0, run_phoenix_health, "cluster",

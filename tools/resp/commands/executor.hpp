@@ -216,7 +216,6 @@ struct outcome {
         sync,  ///< the caller fetches all keys of `peer`, and replies with their number
         agree, ///< the caller passes the request to answer_consensus() or raft_frontend
         place, ///< the caller passes the request to placed_connection
-        visit, ///< the caller passes the request to answer_conflicts()
         login, ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
     };
 

@@ -16,7 +16,7 @@
 
 namespace resp {
 
-/// The range of a memory limit other than 0.
+/// The range of a memory limit other than 0, as for --memory-max.
 inline constexpr std::size_t memory_max_min = std::size_t{16} << 20;
 inline constexpr std::size_t memory_max_max = std::size_t{1} << 60;
 

@@ -98,35 +98,34 @@ change_members(replication::member_service& members, std::span<const std::string
            "[FORCE]");
 }
 
-/// A peer is stopped after it has left, so the group of the consensus keys must not need its vote.
-[[nodiscard]] net::task<> refuse_if_voter(replication::raft::group keys) {
+} // namespace
+
+net::task<std::string> find_needed_vote(replication::raft::group keys) {
+    if (keys.follows_members()) {
+        co_return std::string();
+    }
     if (!keys.status().is_running && keys.status().failure.empty()) {
         co_await keys.allow_stale_read();
     }
     const replication::raft::group_status now = keys.status();
     // The leader may have promoted a joining learner already.
     const replication::raft::member* const learner = find_node(now.members.learners, now.self.node);
-    if (now.members.is_voter(now.self) || (learner != nullptr && learner->is_joining)) {
-        refuse(fmt::format(
-            "ERR this peer is a voter for the consensus keys. Run PHOENIX.RAFT REMOVE {} first{}",
-            now.self.node, now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
+    if (!now.members.is_voter(now.self) && (learner == nullptr || !learner->is_joining)) {
+        co_return std::string();
     }
+    co_return fmt::format("this peer is a voter for the consensus keys. Run PHOENIX.RAFT REMOVE {} first{}",
+                          now.self.node,
+                          now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : "");
 }
 
-} // namespace
-
 net::task<> answer_members(replication::member_service* members, const replication::node& local,
-                           replication::raft::group keys, std::span<const std::string_view> request,
-                           reply_writer& reply) {
+                           std::span<const std::string_view> request, reply_writer& reply) {
     if (members == nullptr) {
         refuse("ERR expected a peer with --raft-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
         reply_members(members->status(), local.status(replication::status_scope::brief).gc, reply);
         co_return;
-    }
-    if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {
-        co_await refuse_if_voter(keys);
     }
     const replication::result<std::uint64_t> found = co_await change_members(*members, request);
     reply_change(found, reply);

@@ -13,10 +13,13 @@
 
 namespace resp {
 
-/// Writes the reply. `members` is null if the peer runs without --raft-members. `keys` is the group of the consensus
-/// keys. Throws command_error. All arguments must stay valid until the task ends.
+/// For member_options::before_leaving. A peer is stopped after it has left, so the group of the consensus keys must not
+/// need its vote. Returns an empty text if it does not, or if the group follows the members.
+[[nodiscard]] net::task<std::string> find_needed_vote(replication::raft::group keys);
+
+/// Writes the reply. `members` is null if the peer runs without --raft-members. Throws command_error. All arguments
+/// must stay valid until the task ends.
 [[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
-                                         replication::raft::group keys,
                                          std::span<const std::string_view> request, reply_writer& reply);
 
 /// Like answer_members(), for PHOENIX.FORGET.

@@ -1,8 +1,8 @@
 #include <resp/config/access_flags.hpp>
 
-#include <resp/config/config_file.hpp>
-#include <resp/config/number_options.hpp>
-#include <resp/config/secret_file.hpp>
+#include <phoenix/net/parse_number.hpp>
+#include <phoenix/replication/detail/secret_file.hpp>
+
 #include <resp/protocol/glob.hpp>
 
 #include <fmt/format.h>
@@ -24,11 +24,12 @@ namespace {
 constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
 
 /// Returns an empty text if the flag was not given.
-[[nodiscard]] std::string read_pem(const CLI::App& app, const std::string& flag, const std::string& path) {
-    if (app.count(flag) == 0) {
+[[nodiscard]] std::string read_pem(replication::flag_set& flags, const std::string& flag,
+                                   const std::string& path) {
+    if (!flags.is_given(flag)) {
         return {};
     }
-    std::string text = read_flag_file(flag, path, credentials_bytes_max);
+    std::string text = replication::detail::read_flag_file(flag, path, credentials_bytes_max);
     if (text.empty()) {
         throw std::runtime_error(flag + ": expected a text in the PEM format, found nothing in " + path);
     }
@@ -73,7 +74,7 @@ void check_password(std::string_view flag, const std::string& password) {
 [[nodiscard]] std::vector<std::string> read_passwords(const std::string& flag, const std::string& path) {
     constexpr std::size_t passwords_max = 2;
     const std::size_t bytes_max = passwords_max * (anonymous_request_limits.bulk_bytes_max + 2);
-    std::string text = read_flag_file(flag, path, bytes_max);
+    std::string text = replication::detail::read_flag_file(flag, path, bytes_max);
     text.erase(text.find_last_not_of("\r\n") + 1);
     std::istringstream lines(text + '\n');
     std::vector<std::string> passwords;
@@ -106,58 +107,57 @@ void check_password(std::string_view flag, const std::string& password) {
 
 } // namespace
 
-void access_flags::add_to(CLI::App& app) {
-    const auto add = [&](const char* name, auto& value, const char* help) {
-        return app.add_option(name, value, help);
-    };
-    const auto add_number = [&](const char* name, auto& value, const char* help, auto format) {
-        bind_number(app, name, value, help, format)->capture_default_str();
-    };
-    add("--requirepass-file", password_file_,
-        "A file with the password of clients; during a rotation, with a second one on the next line");
+void access_flags::add_to(replication::flag_set& flags) {
+    flags.add("--requirepass-file", password_file_,
+              "A file with the password of clients; during a rotation, with a second one on the next line");
+    flags.begin_group("Access of clients");
     // Configuration files are often shared, and their permissions are not checked.
-    add("--requirepass", password_,
-        "That password itself, for experiments: all users of the machine can see it. Not allowed in --config")
-        ->configurable(false);
-    add("--protected-mode", protected_mode_,
-        "Without a password, accept clients only over loopback and Unix sockets")
-        ->check(CLI::IsMember({"yes", "no"}))
-        ->capture_default_str();
-    CLI::Option* const socket =
-        add("--unixsocket", unix_socket_, "The path of a Unix socket at which clients can connect");
-    add("--unixsocketperm", unix_permissions_,
-        "The permissions of that socket, in octal; 0 leaves them to the umask")
-        ->type_name(integer_or_text)
-        ->capture_default_str()
-        ->needs(socket);
-    CLI::Option* const port = add("--tls-port", tls_ports_,
-                                  "[ADDRESS:]PORT at which clients can connect with TLS; may be repeated. "
-                                  "Without an address, uses those of --resp")
-                                  ->type_name(integer_or_text);
-    add("--tls-cert-file", certificate_file_, "The certificate that clients see, followed by its chain")
-        ->needs(port);
-    add("--tls-key-file", key_file_, "The private key of that certificate")->needs(port);
-    add("--tls-ca-cert-file", authority_file_, "The authorities that issue the certificates of clients")
-        ->needs(port);
-    add("--tls-crl-file", revocation_file_, "The revocation lists of these authorities")->needs(port);
-    add("--tls-auth-clients", client_certificates_, "Whether clients need a certificate")
-        ->check(CLI::IsMember({"yes", "no", "optional"}))
-        ->capture_default_str();
-    add("--tls-protocols", protocols_, "TLSv1.3, or 'TLSv1.2 TLSv1.3'")->capture_default_str();
-    add_number("--tls-reload-interval", reload_seconds_,
-               "Seconds between two checks of the TLS files for changes", seconds_format);
-    add_number("--tls-handshake-timeout", handshake_seconds_,
-               "Seconds within which a client must complete its handshake", seconds_format);
-    add_number("--tls-max-handshakes", handshakes_max_,
-               "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused",
-               whole_number{1, 1'000'000});
+    flags
+        .add("--requirepass", password_,
+             "That password itself, for experiments: all users of the machine can see it. Not allowed in "
+             "--config")
+        .command_line_only();
+    flags.add_choice("--protected-mode", is_protected_,
+                     "Without a password, accept clients only over loopback and Unix sockets",
+                     {{"yes", true}, {"no", false}});
+    flags.add("--unixsocket", unix_socket_, "The path of a Unix socket at which clients can connect");
+    flags
+        .add("--unixsocketperm", unix_permissions_,
+             "The permissions of that socket, in octal; 0 leaves them to the umask")
+        .accepts_integer()
+        .needs("--unixsocket");
+
+    flags.begin_group("TLS for clients");
+    flags
+        .add("--tls-port", tls_ports_,
+             "[ADDRESS:]PORT at which clients can connect with TLS; may be repeated. Without an address, "
+             "uses those of "
+             "--resp")
+        .accepts_integer();
+    flags.add("--tls-cert-file", certificate_file_, "The certificate that clients see, followed by its chain")
+        .needs("--tls-port");
+    flags.add("--tls-key-file", key_file_, "The private key of that certificate").needs("--tls-port");
+    flags.add("--tls-ca-cert-file", authority_file_, "The authorities that issue the certificates of clients")
+        .needs("--tls-port");
+    flags.add("--tls-crl-file", revocation_file_, "The revocation lists of these authorities")
+        .needs("--tls-port");
+    flags.add_choice("--tls-auth-clients", client_certificates_, "Whether clients need a certificate",
+                     {{"yes", "yes"}, {"no", "no"}, {"optional", "optional"}});
+    flags.add("--tls-protocols", protocols_, "TLSv1.3, or 'TLSv1.2 TLSv1.3'");
+    flags.add("--tls-reload-interval", reload_seconds_,
+              "Seconds between two checks of the TLS files for changes", 0.01, 3600);
+    flags.add("--tls-handshake-timeout", handshake_seconds_,
+              "Seconds within which a client must complete its handshake", 0.01, 3600);
+    flags.add("--tls-max-handshakes", handshakes_max_,
+              "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused", 1,
+              1'000'000);
 }
 
-void access_flags::apply(const CLI::App& app, peer_options& made) const {
-    apply_addresses(app, made.ports);
-    apply_tls(app, made);
-    apply_passwords(app, made);
-    made.access.is_protected = protected_mode_ == "yes";
+void access_flags::apply(replication::flag_set& flags, peer_options& made) const {
+    apply_addresses(flags, made.ports);
+    apply_tls(flags, made);
+    apply_passwords(flags, made);
+    made.access.is_protected = is_protected_;
     made.access.settings = {{"port", first_port_of(made.ports.plain)},
                             {"tls-auth-clients", client_certificates_},
                             {"tls-ca-cert-file", authority_file_},
@@ -170,7 +170,7 @@ void access_flags::apply(const CLI::App& app, peer_options& made) const {
                             {"unixsocketperm", unix_permissions_}};
 }
 
-void access_flags::apply_addresses(const CLI::App& app, port_options& ports) const {
+void access_flags::apply_addresses(replication::flag_set& flags, port_options& ports) const {
     for (const std::string& text : tls_ports_) {
         const std::size_t before = ports.tls.size();
         const std::optional<std::uint16_t> port = net::try_parse_number<std::uint16_t>(text);
@@ -191,7 +191,7 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
                 "--tls-port: expected a further port such as 6380 or 10.0.0.1:6380, found " + text);
         }
     }
-    if (app.count("--unixsocket") > 0) {
+    if (flags.is_given("--unixsocket")) {
         // An abstract socket has no permissions.
         if (unix_socket_.empty() || unix_socket_.starts_with('@') ||
             unix_socket_.size() > net::endpoint::max_unix_name_bytes) {
@@ -213,12 +213,12 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
         ports.unix_permissions = *permissions != 0 ? permissions : std::nullopt;
     }
     // An operator who asks for TLS or a Unix socket does not expect an open port beside it.
-    if (app.count("--resp") == 0 && (!ports.tls.empty() || ports.unix_socket)) {
+    if (!flags.is_given("--resp") && (!ports.tls.empty() || ports.unix_socket)) {
         ports.plain.clear();
     }
 }
 
-void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
+void access_flags::apply_tls(replication::flag_set& flags, peer_options& made) const {
     port_options& ports = made.ports;
     if (ports.tls.empty()) {
         return;
@@ -242,10 +242,10 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
     made.clients.handshakes_max = handshakes_max_;
     ports.files = {{{certificate_file_, key_file_}}, authority_file_, revocation_file_};
     net::tls_identity& identity = ports.credentials.identities.emplace_back();
-    identity.certificates = read_pem(app, "--tls-cert-file", certificate_file_);
-    identity.key = read_pem(app, "--tls-key-file", key_file_);
-    ports.credentials.authorities = read_pem(app, "--tls-ca-cert-file", authority_file_);
-    ports.credentials.revocations = read_pem(app, "--tls-crl-file", revocation_file_);
+    identity.certificates = read_pem(flags, "--tls-cert-file", certificate_file_);
+    identity.key = read_pem(flags, "--tls-key-file", key_file_);
+    ports.credentials.authorities = read_pem(flags, "--tls-ca-cert-file", authority_file_);
+    ports.credentials.revocations = read_pem(flags, "--tls-crl-file", revocation_file_);
     try {
         const net::tls_context checked(ports.credentials, ports.handshakes);
     } catch (const std::system_error& e) {
@@ -255,30 +255,31 @@ void access_flags::apply_tls(const CLI::App& app, peer_options& made) const {
         net::verify_credentials(ports.credentials, std::chrono::system_clock::now());
     } catch (const std::system_error& e) {
         const std::string message = std::string("the files for --tls-port: ") + e.what();
-        if (app.count("--check-config") > 0) {
+        if (flags.is_given("--check-config")) {
             throw std::runtime_error(message);
         }
         // The node can still serve its peers and its other ports.
-        made.announce(net::log_level::error, "credentials_invalid", message);
+        flags.add_notice({net::log_level::error, "credentials_invalid", message});
     }
-    made.warn_if_exposed(key_file_);
+    flags.warn_if_exposed(key_file_);
 }
 
-void access_flags::apply_passwords(const CLI::App& app, peer_options& made) const {
-    if (app.count("--requirepass") + app.count("--requirepass-file") > 1) {
+void access_flags::apply_passwords(replication::flag_set& flags, peer_options& made) const {
+    if (flags.is_given("--requirepass") && flags.is_given("--requirepass-file")) {
         throw std::runtime_error("expected only one of --requirepass and --requirepass-file");
     }
-    if (app.count("--requirepass") > 0) {
+    if (flags.is_given("--requirepass")) {
         check_password("--requirepass", password_);
         made.access.passwords = {password_};
-    } else if (app.count("--requirepass-file") > 0) {
+    } else if (flags.is_given("--requirepass-file")) {
         made.access.passwords = read_passwords("--requirepass-file", password_file_);
-        made.warn_if_exposed(password_file_);
+        flags.warn_if_exposed(password_file_);
         if (made.access.passwords.size() > 1) {
             // The second line may also be the short end of one long password that base64 has wrapped.
-            made.announce(net::log_level::warning, "two_passwords",
-                          password_file_ + " has two lines, and each is accepted as a password: remove the "
-                                           "old one once all clients use the new one");
+            flags.add_notice({net::log_level::warning, "two_passwords",
+                              password_file_ +
+                                  " has two lines, and each is accepted as a password: remove the "
+                                  "old one once all clients use the new one"});
         }
     }
 }

@@ -2,9 +2,8 @@
 // docs/operating/access.md.
 //
 //   access_flags given;
-//   given.add_to(app);
-//   app.parse(argc, argv);
-//   given.apply(app, options);
+//   given.add_to(flags);
+//   given.apply(flags, options);        // in a check of `flags`
 #pragma once
 
 #include <resp/config/options.hpp>
@@ -12,24 +11,22 @@
 #include <string>
 #include <vector>
 
-#include <CLI/CLI.hpp>
-
 namespace resp {
 
 class access_flags {
 public:
-    /// This object must live until `app` has parsed the flags.
-    void add_to(CLI::App& app);
+    /// This object must live until `flags` has parsed the flags.
+    void add_to(replication::flag_set& flags);
 
     /// Reads and checks the files, and completes `made.ports`, `made.access` and `made.clients`. `made.ports.plain`
     /// must hold the addresses of --resp. Throws std::runtime_error, whose message names the flag and contains no
     /// password.
-    void apply(const CLI::App& app, peer_options& made) const;
+    void apply(replication::flag_set& flags, peer_options& made) const;
 
 private:
-    void apply_addresses(const CLI::App& app, port_options& ports) const;
-    void apply_tls(const CLI::App& app, peer_options& made) const;
-    void apply_passwords(const CLI::App& app, peer_options& made) const;
+    void apply_addresses(replication::flag_set& flags, port_options& ports) const;
+    void apply_tls(replication::flag_set& flags, peer_options& made) const;
+    void apply_passwords(replication::flag_set& flags, peer_options& made) const;
 
     std::vector<std::string> tls_ports_;
     std::string certificate_file_;
@@ -45,7 +42,7 @@ private:
     std::string unix_permissions_ = "700";
     std::string password_;
     std::string password_file_;
-    std::string protected_mode_ = "yes";
+    bool is_protected_ = true;
 };
 
 } // namespace resp

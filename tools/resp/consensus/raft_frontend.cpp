@@ -2,7 +2,6 @@
 
 #include <phoenix/replication/error.hpp>
 
-#include <resp/backup/backup_command.hpp>
 #include <resp/commands/command.hpp>
 #include <resp/commands/member_commands.hpp>
 #include <resp/consensus/consensus_commands.hpp>
@@ -68,27 +67,23 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
     return latest;
 }
 
-/// phoenix-admin raft parses this text.
 [[nodiscard]] std::string name_of(const raft::member_id& id) {
     return fmt::format("node={} disk={}", id.node, id.disk);
 }
 
 } // namespace
 
-net::task<> raft_frontend::answer(std::span<const std::string_view> request,
-                                  std::unique_ptr<staged_backup>& backup, reply_writer& reply) {
+net::task<> raft_frontend::answer(std::span<const std::string_view> request, reply_writer& reply) {
     const std::size_t begin = reply.size();
     try {
         if (equals_nocase(request[0], "phoenix.raft")) {
             co_await administer(request, reply);
-        } else if (equals_nocase(request[0], "phoenix.backup")) {
-            co_await answer_backup(node_, backups_, backup, request, reply);
         } else if (equals_nocase(request[0], "phoenix.forget")) {
             co_await answer_forget(&node_, request, reply);
         } else if (equals_nocase(request[0], "phoenix.health")) {
             co_await answer_health(&node_, request, reply);
         } else {
-            co_await answer_members(members_, node_, group_, request, reply);
+            co_await answer_members(members_, node_, request, reply);
         }
     } catch (...) {
         reply_failure(reply, begin, [&](const std::system_error& e) {

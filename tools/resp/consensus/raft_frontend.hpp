@@ -1,4 +1,4 @@
-// Gives connections access to the consensus keys, and answers PHOENIX.RAFT, PHOENIX.MEMBERS and PHOENIX.BACKUP.
+// Gives connections access to the consensus keys, and answers PHOENIX.RAFT and the commands about members.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
 // up with all committed writes, unless the client has sent READONLY.
@@ -9,11 +9,9 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
-#include <resp/backup/backup_directory.hpp>
 #include <resp/commands/executor.hpp>
 #include <resp/consensus/raft_copies.hpp>
 
-#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -23,15 +21,12 @@ namespace resp {
 
 class raft_frontend {
 public:
-    /// `members` may be null. `node` and `backups` must outlive this object.
-    raft_frontend(replication::node& node, const raft::kv& keys, key_prefixes prefixes,
-                  backup_directory& backups, replication::member_service* members)
-        : node_(node), keys_(keys), prefixes_(std::move(prefixes)), backups_(backups), members_(members) {}
+    /// `node` must outlive this object.
+    raft_frontend(replication::node& node, const raft::kv& keys, key_prefixes prefixes)
+        : node_(node), keys_(keys), prefixes_(std::move(prefixes)), members_(node.admin().members()) {}
 
-    /// Writes the reply to an administrative command. `backup` belongs to the connection: see answer_backup(). All
-    /// arguments must stay valid until the task ends.
-    [[nodiscard]] net::task<> answer(std::span<const std::string_view> request,
-                                     std::unique_ptr<staged_backup>& backup, reply_writer& reply);
+    /// Writes the reply to an administrative command. All arguments must stay valid until the task ends.
+    [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
 
     [[nodiscard]] raft_copies& copies() noexcept { return copies_; }
 
@@ -58,7 +53,6 @@ private:
     raft::kv keys_;
     raft::group group_ = keys_.group();
     const key_prefixes prefixes_;
-    backup_directory& backups_;
     replication::member_service* members_;
     raft_copies copies_{node_.rpc(), group_};
 };

@@ -10,8 +10,7 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-
-#include <resp/login/client_source.hpp>
+#include <phoenix/replication/detail/client_source.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -19,6 +18,8 @@
 #include <map>
 
 namespace resp {
+
+using phoenix::replication::detail::client_source;
 
 /// A leaky bucket for each source. Times count from any fixed moment. Not thread-safe.
 class login_throttle {

@@ -54,7 +54,7 @@ net::task<std::optional<client_stream>> admission::shake_hands(net::stream socke
 }
 
 std::string admission::try_to_admit(const net::endpoint& address, net::loop& here) {
-    if (!is_local_client(address) && run_.access().refuses_remote_clients()) {
+    if (!replication::detail::is_local_client(address) && run_.access().refuses_remote_clients()) {
         here.log(net::log_level::warning, "resp.server", "protected_mode",
                  "refused client " + address.to_string() +
                      " in protected mode: use --requirepass-file, or --protected-mode no");

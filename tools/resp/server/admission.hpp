@@ -9,12 +9,12 @@
 
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/waiting_room.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
 #include <resp/login/login_throttle.hpp>
 #include <resp/protocol/client_stream.hpp>
 #include <resp/server/server.hpp>
-#include <resp/server/waiting_room.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -24,6 +24,8 @@
 #include <system_error>
 
 namespace resp {
+
+using phoenix::replication::detail::waiting_room;
 
 class admission {
 public:

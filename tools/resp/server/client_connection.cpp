@@ -359,11 +359,6 @@ net::task<bool> client_connection::answer(const outcome& asked) {
     case outcome::kind::agree:
         co_await agree();
         co_return true;
-    case outcome::kind::visit: {
-        const auto permit = co_await all_.visits.acquire();
-        co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
-        co_return true;
-    }
     case outcome::kind::login:
         co_await net::sleep_for(login_throttle::delay);
         answer_login(all_.run, state_, requests_.arguments(), reply_);
@@ -529,7 +524,7 @@ net::task<> client_connection::agree() {
     if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no consensus keys");
     } else if (state_.last->has(command_flag::admin)) {
-        co_await watching_presence(all_.consensus->answer(requests_.arguments(), backup_, reply_));
+        co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
         const call request{requests_.arguments(), reply_, all_.run, state_};
         co_await watching_presence(answer_consensus(all_.consensus->keys(), request));

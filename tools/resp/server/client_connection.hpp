@@ -169,8 +169,6 @@ private:
     client_state state_;
     request_parser requests_;
     reply_writer reply_;
-    /// Null unless the client is fetching a backup.
-    std::unique_ptr<staged_backup> backup_;
     /// Null until placed() is called.
     std::unique_ptr<placed_connection> placed_;
     time_share::user time_{all_.time};

@@ -2,9 +2,7 @@
 
 #include <algorithm>
 
-#include <fcntl.h>
 #include <sys/resource.h>
-#include <unistd.h>
 
 namespace resp {
 
@@ -25,14 +23,6 @@ std::size_t make_room_for_clients(std::size_t wanted) noexcept {
         }
     }
     return limit.rlim_cur >= needed ? wanted : std::max(limit.rlim_cur / 8 * 7, others + 1) - others;
-}
-
-void keep_standard_streams() noexcept {
-    int opened = 0;
-    while (opened >= 0 && opened <= STDERR_FILENO) {
-        opened = ::open("/dev/null", O_RDWR);
-    }
-    ::close(opened);
 }
 
 } // namespace resp

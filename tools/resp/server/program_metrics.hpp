@@ -1,4 +1,4 @@
-// The metrics that phoenix-peer adds to those of its node: commands, clients, keys and memory.
+// The metrics that phoenix-peer adds to those of its node: commands, clients and keys.
 #pragma once
 
 #include <phoenix/replication/telemetry.hpp>

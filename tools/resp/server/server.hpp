@@ -11,7 +11,6 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/node.hpp>
 
-#include <resp/commands/conflict_commands.hpp>
 #include <resp/commands/executor.hpp>
 #include <resp/consensus/raft_frontend.hpp>
 #include <resp/placed/placed_keys.hpp>
@@ -49,8 +48,6 @@ struct server_options {
     /// If true, the reply to a write is sent only once the write is durable. Requires node_options::directory.
     bool commits_writes = false;
     request_limits requests;
-    /// If this is empty, PHOENIX.CONFLICTS is refused.
-    std::optional<agents_cluster> agents;
     /// Maximum number of TLS handshakes in progress. A further connection evicts one of them, or is closed at once.
     std::size_t handshakes_max = 1024;
 };

@@ -68,8 +68,6 @@ struct server_state {
     time_share time;
     /// Clients take turns in using `long_requests`. Only the one with the permit wakes up in each turn of the loop.
     net::semaphore long_request_line{1};
-    /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
-    net::semaphore visits{4};
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// Set while has_large_backlogs() may be true.
     net::event has_backlogs = {};

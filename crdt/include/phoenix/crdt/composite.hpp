@@ -197,6 +197,8 @@ private:
 template <class Fields>
 class composite_store<Fields>::view {
 public:
+    using struct_type = Fields;
+
     view(const composite_store& store, const causal_context& context) noexcept
         : store_(&store), context_(&context) {}
 
@@ -274,6 +276,7 @@ template <class Fields>
 class composite : public causal<composite<Fields>, composite_store<Fields>> {
 public:
     using operations = typename composite_store<Fields>::operations;
+    using struct_type = Fields;
 
     /// Returns a field's store, or a view of it if the store has a `view` class. Valid until the composite changes.
     template <class Store>

@@ -5,6 +5,4 @@ if(NOT TARGET phoenix_cli11)
 endif()
 phoenix_library(sim_runner .)
 phoenix_leave_unoptimized(phoenix_sim_runner)
-# In its usual namespace, the linker would merge this copy of CLI11 with the program's, whatever their versions.
-target_compile_definitions(phoenix_sim_runner PRIVATE CLI=phoenix_cli)
 target_link_libraries(phoenix_sim_runner PUBLIC phoenix_net_sim PRIVATE $<BUILD_INTERFACE:phoenix_cli11>)

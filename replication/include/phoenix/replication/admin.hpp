@@ -124,7 +124,8 @@ public:
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
     /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
     /// departure::for_now, and the reason has a warning. First of all, the node gives up its votes in the groups that
-    /// follow the members (raft::group::follow_members); the call is rejected if that fails.
+    /// follow the members (raft::group::follow_members); the call is rejected with net::errc::timed_out if that
+    /// takes too long.
     ///
     /// Before anything changes, a node with keyspaces asks the members whether its shards fit. It counts the other
     /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit.
@@ -335,5 +336,10 @@ private:
 
     node& node_;
 };
+
+/// Lets phoenix-admin administer a node over its own port, until the subscription ends: health, members, Raft groups,
+/// repairs, backups, and the values of objects (docs/operating/admin.md). The tool needs the cluster's secret or an
+/// admin certificate. Throws errc::invalid_options if the node does so already. run_daemon() calls this.
+subscription serve_administration(node& served);
 
 } // namespace phoenix::replication

@@ -6,10 +6,12 @@
 //   routes.update([&](auto map) { map.put("api", route); });
 //   (*routes->find("api"))->weight();
 //
+// `phoenix-admin get` shows the fields of a table if its header was generated with `flatc --reflect-names`.
 // This header uses the program's own copy of FlatBuffers, which must be on the include path.
 #pragma once
 
 #include <phoenix/crdt/encoded.hpp>
+#include <phoenix/replication/detail/flatbuffer_json.hpp>
 
 #include <array>
 #include <cstddef>

@@ -75,6 +75,9 @@ struct admin_options {
 /// The node sends no changes to an admin client, and does not list it as a member. Use it only on the loop's thread.
 class admin_client {
 public:
+    /// Takes a piece of the output of a call. The bytes are valid until the task ends.
+    using output_handler = std::function<net::task<>(std::string_view piece)>;
+
     /// Throws errc::invalid_options, or net::tls_errc::invalid_credentials.
     admin_client(net::loop& owner, admin_options options);
     admin_client(admin_client&&) noexcept;
@@ -92,8 +95,10 @@ public:
     [[nodiscard]] const codec::limits& limits() const noexcept;
 
     /// Calls a method that the node serves for admin clients. The value is the body of the reply, if it has one. A
-    /// request that does not fit into a frame is rejected. Throws like ask().
-    [[nodiscard]] net::task<result<codec::rpc_body>> call(std::string_view method, codec::rpc_body body);
+    /// request that does not fit into a frame is rejected. With `output`, the call may take any time, as long as the node shows signs
+    /// of life. Throws like ask(), and passes on the errors of `output`.
+    [[nodiscard]] net::task<result<codec::rpc_body>> call(std::string_view method, codec::rpc_body body,
+                                                          output_handler output = {});
 
     /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the
     /// connection ends, or if no answer arrives in time. Do not call ask() again after an error.
@@ -102,7 +107,11 @@ public:
 private:
     struct connection;
 
+    /// Answers a ping, and throws at the end of the connection.
+    [[nodiscard]] net::task<codec::frame> next_frame();
     [[nodiscard]] net::task<codec::frame> next_answer(codec::frame_kind expected);
+    [[nodiscard]] net::task<> take_output(const codec::frame& request, const output_handler& output);
+    [[nodiscard]] net::task<> keep_alive();
 
     std::unique_ptr<connection> connection_;
 };

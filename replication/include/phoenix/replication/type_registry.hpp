@@ -22,6 +22,7 @@
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/detail/advice.hpp>
+#include <phoenix/replication/detail/json.hpp>
 #include <phoenix/replication/detail/reflection.hpp>
 #include <phoenix/replication/detail/shape.hpp>
 #include <phoenix/replication/detail/store/plain_codec.hpp>
@@ -82,6 +83,7 @@ public:
         std::string (*shape)();
         unpacked_object* (*create)(const object_type& type, std::string_view key);
         object_delta* (*create_delta)();
+        void (*write_json)(const stored_object& object, detail::json_writer& out);
     };
 
     object_type(std::string name, std::uint32_t version, durability kept, const traits& of,
@@ -142,6 +144,11 @@ public:
     /// Returns an empty `typed_delta`, in which the changes to an object of this type can be collected.
     [[nodiscard]] std::unique_ptr<object_delta> create_delta() const {
         return std::unique_ptr<object_delta>(traits_.create_delta());
+    }
+
+    /// Writes the value of an unpacked object of this type, as readers see it.
+    void write_json(const stored_object& object, detail::json_writer& out) const {
+        traits_.write_json(object, out);
     }
 
 private:
@@ -228,9 +235,11 @@ object_type::traits compiled_type<T>::traits() {
             .keeps_tombstones = crdt::keeps_tombstones<state>,
             .shape = [] { return detail::shape_of<content>(); },
             .create = typed_object<state>::create,
-            .create_delta = []() -> object_delta* {
-                return new typed_delta<state>();
-            }};
+            .create_delta = []() -> object_delta* { return new typed_delta<state>(); },
+            .write_json =
+                [](const stored_object& object, detail::json_writer& out) {
+                    detail::write_json(out, typed_object<state>::from(object).state());
+                }};
 }
 
 class type_registry {

@@ -65,14 +65,15 @@ struct keyspace_survey {
     co_return found;
 }
 
-/// One call of write_backup().
+/// One backup.
 class backup_run {
 public:
-    backup_run(node& source, net::file& file, backup_options options) noexcept
+    backup_run(node& source, block_writer::sink out, backup_options options) noexcept
         : source_(source), services_(detail::client_access::services(source)), core_(services_.core()),
-          options_(options), out_(file) {}
+          options_(options), out_(std::move(out)) {}
 
-    [[nodiscard]] net::task<> save_cluster();
+    /// Returns the result of detail::stream_backup(). The caller must hold backup_catalog::turn.
+    [[nodiscard]] net::task<backup_summary> save_cluster();
 
 private:
     /// Fetches the ordinary objects of all members that answer. Returns the reason why they may lack a write that a
@@ -94,7 +95,7 @@ private:
     std::vector<std::string> omitted_;
 };
 
-net::task<> backup_run::save_cluster() {
+net::task<backup_summary> backup_run::save_cluster() {
     if (source_.is_loading()) {
         throw_error(errc::unavailable, "expected a node that has loaded its data: await node::caught_up()");
     }
@@ -142,6 +143,10 @@ net::task<> backup_run::save_cluster() {
     }
     const detail::backup_formats formats = describe_formats();
     co_await out_.finish(formats);
+    backup_summary saved;
+    saved.time = head.time;
+    saved.omitted = std::move(omitted_);
+    co_return saved;
 }
 
 detail::backup_formats backup_run::describe_formats() const {
@@ -184,7 +189,7 @@ net::task<> backup_run::save_ordinary_objects() {
     for (detail::shard_export pass(copy, self, core_.loop().now(), stall_max); !pass.is_done();) {
         if (!pass.is_valid(copy, core_.loop().now())) {
             throw_error(errc::unavailable, "writing a backup: the node has begun to reload its data, or the "
-                                           "backup's disk has stalled");
+                                           "backup's destination has stalled");
         }
         const std::vector<std::byte> item = pass.next(copy, core_.loop().now());
         co_await out_.add(item);
@@ -275,6 +280,14 @@ void backup_run::omit(const std::string& data) {
 
 } // namespace
 
+net::task<backup_summary> detail::stream_backup(node& source, block_writer::sink out,
+                                                backup_options options) {
+    const net::semaphore::permit turn =
+        co_await client_access::services(source).core().backups().turn.acquire();
+    backup_run run(source, std::move(out), options);
+    co_return co_await run.save_cluster();
+}
+
 net::task<backup_summary> write_backup(node& source, std::string path, backup_options options) {
     net::semaphore& turns = detail::client_access::services(source).core().backups().turn;
     const net::semaphore::permit turn = co_await turns.acquire();
@@ -283,8 +296,9 @@ net::task<backup_summary> write_backup(node& source, std::string path, backup_op
     std::exception_ptr failure;
     try {
         net::file file = co_await net::file::open(unfinished, write_truncated);
-        backup_run run(source, file, options);
-        co_await run.save_cluster();
+        backup_run run(source, block_writer::sink_of(file), options);
+        summary = co_await run.save_cluster();
+        co_await file.sync_data();
         summary = co_await verify_backup(unfinished);
         co_await net::rename_file(unfinished, path);
     } catch (...) {

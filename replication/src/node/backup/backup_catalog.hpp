@@ -9,6 +9,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -48,6 +49,8 @@ struct backup_catalog {
     std::set<std::string, std::less<>> skipped_groups;
     /// Held while a backup is written.
     net::semaphore turn{1};
+    /// If set, gets the backup_summary::time of each complete backup that an admin client has stored.
+    std::function<void(std::uint64_t)> on_stored;
 };
 
 } // namespace phoenix::replication::detail

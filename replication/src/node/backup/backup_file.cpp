@@ -170,8 +170,8 @@ crdt::byte_writer begin_item(backup_item kind) {
     return item;
 }
 
-backup_writer::backup_writer(net::file& file) noexcept
-    : file_(file), blocks_(file, 0, backup_file_id, codec::compression::zlib) {}
+backup_writer::backup_writer(block_writer::sink out) noexcept
+    : blocks_(std::move(out), 0, backup_file_id, codec::compression::zlib) {}
 
 net::task<> backup_writer::add_head(const backup_head& head) {
     crdt::byte_writer item = begin_item(backup_item::head);
@@ -230,7 +230,6 @@ net::task<> backup_writer::finish(const backup_formats& formats) {
     }
     co_await add(item.bytes());
     co_await blocks_.flush();
-    co_await file_.sync_data();
 }
 
 // --- Reading.

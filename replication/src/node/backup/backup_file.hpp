@@ -105,10 +105,10 @@ struct backup_index {
     std::uint64_t bytes = 0;
 };
 
-/// The file must outlive the writer, and the arguments must outlive their task.
+/// The arguments must outlive their task.
 class backup_writer {
 public:
-    explicit backup_writer(net::file& file) noexcept;
+    explicit backup_writer(block_writer::sink out) noexcept;
 
     [[nodiscard]] net::task<> add_head(const backup_head& head);
     [[nodiscard]] net::task<> begin_shard(const std::string& keyspace, const shard_id& id);
@@ -117,14 +117,17 @@ public:
     [[nodiscard]] net::task<> add_omission(const std::string& text);
     /// Adds an item that begins with its kind.
     [[nodiscard]] net::task<> add(std::span<const std::byte> item);
-    /// Adds the last item, and syncs the file.
+    /// Adds the last item, and passes all blocks to the sink.
     [[nodiscard]] net::task<> finish(const backup_formats& formats);
 
 private:
-    net::file& file_;
     block_writer blocks_;
     std::uint64_t items_ = 0;
 };
+
+/// Like write_backup(), but passes the bytes of the file to `out`. Sets only `time` and `omitted` in the result.
+[[nodiscard]] net::task<backup_summary> stream_backup(node& source, block_writer::sink out,
+                                                      backup_options options);
 
 /// Returns a writer for an item of this kind.
 [[nodiscard]] crdt::byte_writer begin_item(backup_item kind);

@@ -94,6 +94,9 @@ public:
 
     [[nodiscard]] std::vector<std::string> group_names() const;
 
+    /// Precondition: the group is open.
+    [[nodiscard]] group handle_of(const std::string& name) const { return group(group_named(name)); }
+
     /// Returns the status of up to `count` open groups, after skipping `first` of them in the order of their ids.
     [[nodiscard]] std::vector<group_status> statuses(std::size_t first, std::size_t count) const;
 

@@ -1,0 +1,236 @@
+#include "node/admin/object_printer.hpp"
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/detail/json.hpp>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <limits>
+#include <set>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// A value is rendered in one step, while the node does nothing else. So only `get` shows large ones.
+constexpr std::size_t listed_value_bytes_max = 64UL * 1024;
+constexpr std::size_t fetched_value_bytes_max = 4UL * 1024 * 1024;
+/// A watch shows only the latest value, so it falls behind by at most one entry for each object.
+constexpr std::size_t watch_backlog_max = 100'000;
+
+[[nodiscard]] std::string json_of(std::string_view text) {
+    json_writer out(std::numeric_limits<std::size_t>::max());
+    out.add_string(text);
+    return out.take();
+}
+
+class object_printer {
+public:
+    object_printer(node& source, objects_command command, command_output& out)
+        : source_(source), objects_(node_access::objects(source)), command_(std::move(command)), out_(out) {}
+
+    [[nodiscard]] net::task<std::uint64_t> run();
+
+private:
+    [[nodiscard]] net::task<> print_all();
+    [[nodiscard]] net::task<> watch();
+    /// Lets the service run, after a few objects or a piece of output.
+    [[nodiscard]] net::task<> pause();
+    void expect_loaded() const;
+    void expect_known_type() const;
+
+    [[nodiscard]] bool is_wanted(const stored_object& object) const noexcept {
+        return object.key().starts_with(command_.key) &&
+               (command_.type.empty() || object.type().name() == command_.type);
+    }
+
+    [[nodiscard]] bool is_present(const stored_object* object) const {
+        return object != nullptr && !object->is_removed() && !object->is_expired(source_.cluster_time());
+    }
+
+    /// `object` may be null.
+    void print(const object_type& type, std::string_view key, const stored_object* object);
+    [[nodiscard]] std::string describe_value(const stored_object& object) const;
+
+    node& source_;
+    const object_store& objects_;
+    const crdt::replica_id began_as_ = source_.self();
+    const objects_command command_;
+    command_output& out_;
+    std::uint64_t lines_ = 0;
+    std::uint64_t visits_ = 0;
+};
+
+net::task<std::uint64_t> object_printer::run() {
+    expect_loaded();
+    expect_known_type();
+    if (command_.action == objects_command::verb::watch) {
+        co_await watch();
+    } else if (command_.action == objects_command::verb::list) {
+        co_await print_all();
+    } else {
+        for (const auto& type : objects_.types().all()) {
+            const stored_object* const found = objects_.find_object(*type, command_.key);
+            if (is_present(found) && is_wanted(*found)) {
+                print(*type, command_.key, found);
+            }
+        }
+    }
+    co_return lines_;
+}
+
+net::task<> object_printer::pause() {
+    constexpr std::uint64_t visits_per_turn = 32;
+    if (out_.is_full()) {
+        co_await out_.flush();
+    } else if (++visits_ % visits_per_turn == 0) {
+        co_await net::next_turn();
+    }
+    expect_loaded();
+}
+
+void object_printer::expect_loaded() const {
+    // A reload begins a new incarnation. It may have begun and ended while the client was slow.
+    if (source_.is_loading() || source_.self() != began_as_) {
+        throw_error(
+            errc::not_ready,
+            fmt::format("node {} is loading or has reloaded, so objects may be missing: repeat the command",
+                        source_.self().node));
+    }
+}
+
+void object_printer::expect_known_type() const {
+    std::set<std::string> names;
+    for (const auto& each : objects_.types().all()) {
+        names.insert(each->name());
+    }
+    if (!command_.type.empty() && !names.contains(command_.type)) {
+        throw_error(errc::unknown_type, fmt::format("expected one of the types {}, found {}",
+                                                    fmt::join(names, ", "), command_.type));
+    }
+}
+
+net::task<> object_printer::print_all() {
+    // The order of the table needs no index of sorted keys, which would stay in the node's memory.
+    for (std::size_t index = objects_.table().find_present(0); index < objects_.indices();
+         index = objects_.table().find_present(index + 1)) {
+        const stored_object& object = objects_.at(index);
+        if (is_wanted(object) && is_present(&object)) {
+            print(object.type(), object.key(), &object);
+        }
+        co_await pause();
+    }
+}
+
+net::task<> object_printer::watch() {
+    std::set<std::pair<std::uint64_t, std::string>> changed;
+    bool has_overflowed = false;
+    net::event has_changes;
+    const subscription watching = source_.on_change([&](const change& seen) {
+        if (!has_overflowed && is_wanted(seen.object)) {
+            changed.emplace(seen.object.type().id(), seen.object.key());
+            has_overflowed = changed.size() > watch_backlog_max;
+            has_changes.set();
+        }
+    });
+    co_await print_all();
+    for (;;) {
+        co_await out_.flush();
+        co_await has_changes.wait();
+        has_changes.reset();
+        expect_loaded();
+        if (has_overflowed) {
+            throw_error(errc::overloaded,
+                        "objects change faster than the watch shows them: give a longer prefix");
+        }
+        const auto batch = std::exchange(changed, {});
+        for (const auto& each : batch) {
+            const object_type& type = *objects_.types().find(each.first);
+            print(type, each.second, objects_.find_object(type, each.second));
+            co_await pause();
+        }
+    }
+}
+
+void object_printer::print(const object_type& type, std::string_view key, const stored_object* object) {
+    out_.add(fmt::format(R"({{"key":{},"type":{},{}}})"
+                         "\n",
+                         json_of(key), json_of(type.name()),
+                         is_present(object) ? describe_value(*object) : R"("removed":true)"));
+    ++lines_;
+}
+
+std::string object_printer::describe_value(const stored_object& object) const {
+    std::string text;
+    if (const std::uint64_t deadline = object.deadline();
+        deadline != std::numeric_limits<std::uint64_t>::max()) {
+        text = fmt::format(R"("deadline_us":{},)", deadline);
+    }
+    // A copy, since unpacking the object itself would push those that are in use out of the working set.
+    const std::unique_ptr<unpacked_object> copy = object.is_packed() ? object.clone() : nullptr;
+    json_writer value(command_.action == objects_command::verb::get ? fetched_value_bytes_max
+                                                                    : listed_value_bytes_max);
+    try {
+        object.type().write_json(copy != nullptr ? *copy : object, value);
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::limit_exceeded) {
+            throw;
+        }
+        return text + R"("too_large":true)";
+    }
+    return text + R"("value":)" + value.take();
+}
+
+[[nodiscard]] std::string describe_item(const raft::kv::item& item) {
+    const std::string ttl = item.ttl ? fmt::format(R"("ttl_ms":{},)", item.ttl->count()) : "";
+    return fmt::format(R"({{"key":{},"revision":{},{}"value":{}}})"
+                       "\n",
+                       json_of(item.key), item.revision.value, ttl, json_of(item.value));
+}
+
+[[nodiscard]] net::task<std::uint64_t> run_printer(node* source, objects_command command,
+                                                   command_output* out) {
+    object_printer printer(*source, std::move(command), *out);
+    co_return co_await printer.run();
+}
+
+} // namespace
+
+// This is no coroutine, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
+net::task<std::uint64_t> print_objects(node& source, objects_command command, command_output& out) {
+    return run_printer(&source, std::move(command), &out);
+}
+
+net::task<std::uint64_t> print_keys(raft::kv source, objects_command command, command_output& out) {
+    if (command.action == objects_command::verb::watch || !command.type.empty()) {
+        throw_error(errc::invalid_request, "expected list or get for the keys of a group, and no type");
+    }
+    if (command.action == objects_command::verb::get) {
+        const result<raft::kv::lookup> read = co_await source.get(command.key);
+        const std::optional<raft::kv::item>& found = read.value_or_throw().found;
+        out.add(found ? describe_item(*found) : "");
+        co_return found ? 1 : 0;
+    }
+    constexpr std::size_t page_items = 16; // a value may have half a megabyte
+    std::optional<std::string> after;
+    for (std::uint64_t lines = 0;;) {
+        const result<raft::kv::page> read = co_await source.list(command.key, page_items, after);
+        const std::vector<raft::kv::item>& items = read.value_or_throw().items;
+        if (items.empty()) {
+            co_return lines;
+        }
+        for (const raft::kv::item& each : items) {
+            out.add(describe_item(each));
+        }
+        lines += items.size();
+        after = items.back().key;
+        co_await out.flush();
+    }
+}
+
+} // namespace phoenix::replication::detail
