@@ -20,9 +20,10 @@ if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYP
 endif()
 
 # The build type Quick optimizes just enough for the tests that have time limits. See phoenix_leave_unoptimized().
-set(CMAKE_CXX_FLAGS_QUICK -O1)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+if(NOT CMAKE_CXX_FLAGS_QUICK AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set(CMAKE_CXX_FLAGS_QUICK -Og)
+elseif(NOT CMAKE_CXX_FLAGS_QUICK)
+  set(CMAKE_CXX_FLAGS_QUICK -O1)
 endif()
 
 find_program(PHOENIX_CCACHE ccache)
