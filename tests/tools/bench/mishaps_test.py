@@ -206,7 +206,11 @@ def a_cluster_is_measured_after_a_wrong_address(shell):
 
 def an_overloaded_server_keeps_replying(shell):
     """No machine reaches this rate. Large values make each write slow."""
-    result = json.loads(shell.run(f"$BENCH {shell.serve()} delta -b 20M -l 64K {BRIEF} --json 2> /dev/null", status=1))
+    output = shell.run(f"$BENCH {shell.serve()} delta -b 20M -l 64K {BRIEF} --json 2> errors", status=1)
+    errors = Path(shell.folder.name, "errors").read_text()
+    expect_timely("more than 50 million" not in errors, f"expected a test of 0.1 s, found: {errors}")
+    expect(LOST, errors)
+    result = json.loads(output)
     expect_timely(result["totals"]["seconds"] < 1, f"expected a test of 0.1 s, found {result['totals']}")
 
 

@@ -222,22 +222,28 @@ net::task<net::monotonic_time> measure(measurement* test) {
     }
 }
 
-/// Adds the messages that were under way at the end. Without them, the latencies would describe only the survivors.
+/// Waits for the messages that were under way at the end.
 net::task<> drain(measurement* test, net::monotonic_time end) {
-    recorder& seen = test->run.seen;
-    result& made = test->made;
+    const recorder& seen = test->run.seen;
+    const result& made = test->made;
     // A closed loop builds up no backlog, but each of its messages may need seconds on a slow link.
     const net::nanoseconds slowest(static_cast<std::int64_t>(made.latencies_ns.max()));
     const net::monotonic_time deadline = end + drain_time + (made.wanted.is_open_loop() ? 0 : 2) * slowest;
     while (seen.awaits_messages() && test->run.now() < deadline) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
     }
-    const net::monotonic_time now = test->run.now();
+}
+
+/// Adds the messages that were under way at the end. Without them, the latencies would describe only the survivors.
+void count_late_messages(measurement& test, net::monotonic_time end) {
+    recorder& seen = test.run.seen;
+    result& made = test.made;
+    const net::monotonic_time now = test.run.now();
     made.missing = seen.give_up(now);
     const net::histogram_snapshot latencies = seen.take_latencies();
     made.overdue = latencies.count() - made.missing;
     made.latencies_ns.merge(latencies);
-    made.nodes = test->run.server.finish_nodes(end, now);
+    made.nodes = test.run.server.finish_nodes(end, now);
 }
 
 net::task<> observe(net::scope& children, measurement* test) {
@@ -254,10 +260,14 @@ net::task<> observe(net::scope& children, measurement* test) {
     test->start = co_await test->sample_both(/*is_first=*/true);
     test->last = test->start;
     const net::monotonic_time end = co_await measure(test);
-    if (!test->order.work.receives_objects) {
-        co_await drain(test, end);
+    if (test->order.work.receives_objects) {
+        co_await test->run.server.end();
+        co_return;
     }
+    co_await drain(test, end);
+    // Millions of missing messages take seconds to count. A server that still waited would take the client for suspended.
     co_await test->run.server.end();
+    count_late_messages(*test, end);
 }
 
 } // namespace
