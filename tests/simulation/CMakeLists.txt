@@ -77,6 +77,8 @@ if(NOT PHOENIX_SANITIZE)
   # The full sample must alter frames of every kind.
   set_tests_properties(simulation/buggy_member PROPERTIES FAIL_REGULAR_EXPRESSION "counted:[^\n]* 0[,\n]")
 endif()
+# In this seed, a shard is idle when the pause of its garbage collection for a backup ends.
+phoenix_command_test(simulation/shards_idle_after_backup phoenix_sim --scenario shards --seeds 87 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

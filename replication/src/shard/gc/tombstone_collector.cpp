@@ -27,6 +27,14 @@ void merge_free_blocks() noexcept {
     std::free(block);
 }
 
+/// Like procedure::until(), but also checks the condition after each `interval`. The pause for a backup can end
+/// without any event, and an idle shard has no ticks.
+net::task<> poll_until(procedure* runner, const procedure::condition* holds, net::nanoseconds interval) {
+    do {
+        co_await runner->until(*holds, net::later(runner->now(), interval));
+    } while (!(*holds)());
+}
+
 } // namespace
 
 net::task<> tombstone_collector::run() {
@@ -68,7 +76,7 @@ net::task<> tombstone_collector::collect() {
         stable = delta_.joined();
         // After this, all members have these writes, too. None can bring a removed write here as a new one.
         co_await barriers_.pass(round.request);
-        co_await procedure_.until(may_free_);
+        co_await poll_until(&procedure_, &may_free_, options_.interval);
         // A node that a Raft-managed list has admitted meanwhile may have missed one of the barriers.
     } while (list != members_.number());
 
@@ -218,7 +226,8 @@ bool tombstone_collector::free_tombstones(const collection& round, std::size_t i
 
 net::task<> tombstone_collector::yield_while_freeing() {
     merge_free_blocks();
-    co_await procedure_.yield(may_free_);
+    co_await procedure_.yield();
+    co_await poll_until(&procedure_, &may_free_, options_.interval);
 }
 
 // --- The schedule.
