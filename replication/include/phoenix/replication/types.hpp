@@ -199,7 +199,11 @@ public:
 
     /// Returns null if there is no value.
     [[nodiscard]] const Value* get() const {
-        return typename content::view(this->store(), this->context()).value();
+        if constexpr (std::is_same_v<detail::valid_value<Value>, Value>) {
+            return typename content::view(this->store(), this->context()).value();
+        } else {
+            return nullptr; // a check has refused the type, and a second error would bury its advice
+        }
     }
 
     [[nodiscard]] Value get_or(const Value& fallback) const { return empty() ? fallback : *get(); }
