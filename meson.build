@@ -13,6 +13,8 @@ add_project_arguments(cxx.get_supported_arguments(
 if cxx.get_id() == 'gcc'
   # Without this, g++ inlines only inline functions and local ones in position-independent code.
   add_project_arguments('-fno-semantic-interposition', language: 'cpp')
+  # The padding in front of the targets of jumps would be 3 % of a program's code.
+  add_project_arguments('-fno-align-jumps', language: 'cpp')
 endif
 # With these, the linker's --gc-sections can drop single functions.
 add_project_arguments('-ffunction-sections', '-fdata-sections', language: 'cpp')

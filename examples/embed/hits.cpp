@@ -1,7 +1,7 @@
 // Processes that share a counter. Each start adds one. In two terminals:
 //   hits 1 127.0.0.1:7901 127.0.0.1:7902
 //   hits 2 127.0.0.1:7902 127.0.0.1:7901
-#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <iostream>

@@ -7,6 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/inspection.hpp>

@@ -95,7 +95,9 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/field.hpp>
 #include <phoenix/replication/agents/policy.hpp>

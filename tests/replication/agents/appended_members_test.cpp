@@ -1,4 +1,5 @@
 // A later release appends members to a struct. Earlier releases must keep them, or reject the write.
+#include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>

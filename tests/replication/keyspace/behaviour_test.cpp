@@ -1,5 +1,7 @@
 // One suite of behaviour for all kinds of replicated objects.
 
+#include <phoenix/replication/agents/accept_clients.hpp>
+
 #include "../node/sim_client.hpp"
 #include "behaviour_lab.hpp"
 #include "field_adapter.hpp"

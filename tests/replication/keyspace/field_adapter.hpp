@@ -1,6 +1,7 @@
 // Lets the suite of behaviour use the fields of agents. A key is the id of an agent, which is opened for each call.
 #pragma once
 
+#include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/field_cell.hpp"

@@ -3,7 +3,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 

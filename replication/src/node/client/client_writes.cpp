@@ -1,4 +1,5 @@
 #include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 

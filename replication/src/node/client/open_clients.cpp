@@ -1,4 +1,5 @@
 // Defined here, so that only programs with clients link this folder: see node/optional_parts.hpp.
+#include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/node.hpp>
 
