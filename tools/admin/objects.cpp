@@ -29,14 +29,16 @@ exit_code show_objects(objects_arguments& options) {
     if (reply.outcome != replication::outcome::ok) {
         throw std::runtime_error(options.address + ": " + reply.reason);
     }
-    if (reply.number == 0 && options.request.action == objects_verb::get) {
+    const bool is_get = options.request.action == objects_verb::get;
+    if (is_get && reply.number == 0) {
         std::cerr << "phoenix-admin get: "
-                  << (options.request.group.empty()
-                          ? "no ordinary object has this key; those of keyspaces and agents are not shown\n"
-                          : "the group lacks this key\n");
-        return found_problem;
+                  << (options.request.group.empty() ? "this node shows no object with this key\n"
+                                                    : "the group lacks this key\n");
     }
-    return succeeded;
+    for (const std::string& each : reply.omitted) {
+        std::cerr << "NOT SHOWN: " << printable(each) << '\n';
+    }
+    return (is_get ? reply.number > 0 : reply.omitted.empty()) ? succeeded : found_problem;
 }
 
 [[nodiscard]] action define_objects(CLI::App& command, objects_verb verb) {
@@ -63,7 +65,7 @@ exit_code show_objects(objects_arguments& options) {
 
 action define_list(CLI::App& command) {
     command.description("Print a node's objects in no particular order, each as one line of JSON");
-    command.footer("Exit status: 0 on success; 2 after an error, even if some objects were printed.");
+    command.footer("Exit status: 0 on success; 1 if the node cannot show some objects; 2 after an error.");
     return define_objects(command, objects_verb::list);
 }
 
@@ -75,7 +77,7 @@ action define_get(CLI::App& command) {
 
 action define_watch(CLI::App& command) {
     command.description(
-        "Like list, and then print the latest value of each object that changes, until Ctrl-C");
+        "List the ordinary objects, and then print the latest value of each one that changes");
     command.footer("Exit status: 2 after an error, as when the node stops.");
     return define_objects(command, objects_verb::watch);
 }

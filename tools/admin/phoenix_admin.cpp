@@ -30,6 +30,11 @@ int main(int argc, char** argv) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);
+        for (CLI::App* const nested : command->get_subcommands({})) {
+            nested->footer("`phoenix-admin " + std::string(name) +
+                           " --help` lists further options, such as --cluster and --secret-file.\n" +
+                           nested->get_footer());
+        }
     }
     app.require_subcommand(1);
     const auto failure = [&app] {

@@ -24,6 +24,8 @@ namespace phoenix::replication {
 namespace {
 
 constexpr record_kind list_record_kind{1};
+constexpr const char* no_member_list =
+    "this node has no member list: create it with `phoenix-admin members bootstrap`";
 
 /// Returns a list with the number 0 if the file does not exist. Throws errc::unreadable_data if it is damaged.
 [[nodiscard]] net::task<codec::raft_member_list> read_list_file(std::string path) {
@@ -285,7 +287,7 @@ net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers,
                                      "expected a node that can vote, found one without a disk");
     }
     if (recovers && exchange.latest().number == 0) {
-        co_return result<>::rejected(errc::invalid_request, "this node has no member list");
+        co_return result<>::rejected(errc::invalid_request, no_member_list);
     }
     if (!recovers) {
         std::string obstacle = co_await delay_bootstrap();
@@ -386,7 +388,7 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
         if (!lists.is_leaving()) {
             return result<>::rejected(errc::invalid_request,
                                       lists.current().number == 0
-                                          ? "this node has no member list"
+                                          ? no_member_list
                                           : "no other member can vote: add one with a disk first");
         }
         if (lists.has_left()) {
@@ -411,7 +413,7 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
         co_return result<>::rejected(
             errc::invalid_request,
             lists.current().number == 0
-                ? "this node has no member list"
+                ? no_member_list
                 : fmt::format("expected the id of a member, but node {} has never been one", node));
     }
     if (!present->is_member() && kind == departure::for_now) {

@@ -108,6 +108,29 @@ BOOST_FIXTURE_TEST_CASE(a_list_has_each_packed_object_once_and_marks_values_that
     BOOST_TEST(output.size() > 100'000);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_node_shows_its_shards_and_names_the_nodes_that_have_the_others, admin_lab) {
+    const keyspace_options layout{.name = "carts", .shards = 1, .factor = 1};
+    const auto put = [](auto cart, const std::string& item) {
+        cart.put(item, "3");
+    };
+    keyspace& carts = at(1)->open_keyspace(layout);
+    const auto add = carts.define<price_map, std::string>("add", put);
+    (void)at(2)->open_keyspace(layout).define<price_map, std::string>("add", put);
+    world.run_for(10s);
+    BOOST_TEST(await(at(1), carts.update(add, "ann", "tea", consistency_level::all, 1s)).is_ok());
+    const std::size_t holder = carts.status(0).replicas.at(0) == at(1)->self().node ? 1 : 2;
+    for (const objects_command& command : {objects_command{shown::list}, {shown::get, "ann"}}) {
+        output.clear();
+        BOOST_TEST(await(at(2), call(command, holder), 1min).omitted.empty());
+        BOOST_TEST(output ==
+                   R"({"keyspace":"carts","key":"ann","type":"map<string,string>","value":{"tea":"3"}})"
+                   "\n");
+        const admin_reply elsewhere = await(at(2), call(command, 3 - holder), 1min);
+        BOOST_TEST(elsewhere.number == 0U);
+        BOOST_TEST(elsewhere.omitted.at(0).ends_with("the replicas are nodes " + std::to_string(holder)));
+    }
+}
+
 BOOST_FIXTURE_TEST_CASE(a_watch_shows_the_present_objects_and_then_changes_and_removals, admin_lab) {
     set("a", "1");
     const pending<admin_reply> watching = spawn(at(2), call(objects_command{shown::watch, "a"}));

@@ -1,6 +1,6 @@
 // The node's side of detail/admin_commands.hpp. Each command is a call of the supported API.
+#include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/admin.hpp>
-#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/detail/admin_commands.hpp>
 #include <phoenix/replication/health.hpp>
 
@@ -124,7 +124,8 @@ net::task<admin_reply> admin_call::run(members_command command) {
 
 member_service& admin_call::managed_list() const {
     if (services_.members() == nullptr) {
-        throw_error(errc::invalid_request, "expected a node with a Raft-managed member list");
+        throw_error(errc::invalid_request,
+                    "expected a node with a Raft-managed member list: restart each peer with --raft-members");
     }
     return *services_.members();
 }
@@ -306,7 +307,7 @@ net::task<admin_reply> admin_call::run(objects_command command) {
         throw_error(errc::invalid_request, "expected an action that this release knows");
     }
     if (command.group.empty()) {
-        reply.number = co_await print_objects(node_, command, out_);
+        reply = co_await print_objects(node_, command, out_);
     } else {
         const raft::kv keys = kv_named(command.group);
         reply.number = co_await print_keys(keys, command, out_);

@@ -1,13 +1,18 @@
 #include "node/admin/object_printer.hpp"
 
+#include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/json.hpp>
+
+#include "node/node_impl.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <functional>
+#include <iterator>
 #include <limits>
 #include <set>
 #include <string>
@@ -34,10 +39,14 @@ public:
     object_printer(node& source, objects_command command, command_output& out)
         : source_(source), objects_(node_access::objects(source)), command_(std::move(command)), out_(out) {}
 
-    [[nodiscard]] net::task<std::uint64_t> run();
+    [[nodiscard]] net::task<admin_reply> run();
 
 private:
-    [[nodiscard]] net::task<> print_all();
+    /// Returns a store that the node has now. Throws if it has been replaced since the last call.
+    using store_finder = std::function<const object_store&()>;
+
+    [[nodiscard]] net::task<> print_keyspace(const backed_up_keyspace& space);
+    [[nodiscard]] net::task<> print_store(store_finder store);
     [[nodiscard]] net::task<> watch();
     /// Lets the service run, after a few objects or a piece of output.
     [[nodiscard]] net::task<> pause();
@@ -59,29 +68,71 @@ private:
 
     node& source_;
     const object_store& objects_;
+    const store_finder ordinary_ = [this]() -> const object_store& {
+        return objects_;
+    };
     const crdt::replica_id began_as_ = source_.self();
     const objects_command command_;
     command_output& out_;
-    std::uint64_t lines_ = 0;
+    /// The keyspace whose objects are being printed; empty for the ordinary objects.
+    std::string keyspace_;
+    admin_reply reply_;
     std::uint64_t visits_ = 0;
 };
 
-net::task<std::uint64_t> object_printer::run() {
+net::task<admin_reply> object_printer::run() {
     expect_loaded();
     expect_known_type();
     if (command_.action == objects_command::verb::watch) {
         co_await watch();
-    } else if (command_.action == objects_command::verb::list) {
-        co_await print_all();
-    } else {
-        for (const auto& type : objects_.types().all()) {
-            const stored_object* const found = objects_.find_object(*type, command_.key);
-            if (is_present(found) && is_wanted(*found)) {
-                print(*type, command_.key, found);
-            }
+    }
+    co_await print_store(ordinary_);
+    bool has_agents = false;
+    // Keyspaces are only ever added, so the iterator survives the pauses.
+    for (const auto& each : node_access::impl(source_).backups().keyspaces) {
+        keyspace_ = each.first;
+        if (keyspace_.starts_with(codec::client_subscribe::agent_fields)) {
+            has_agents = true;
+        } else {
+            co_await print_keyspace(*each.second);
         }
     }
-    co_return lines_;
+    if (has_agents) {
+        reply_.omitted.emplace_back("the fields of agents");
+    }
+    co_return reply_;
+}
+
+net::task<> object_printer::print_keyspace(const backed_up_keyspace& space) {
+    const bool is_one_key = command_.action == objects_command::verb::get;
+    const std::uint32_t first = is_one_key ? space.shard_of(command_.key) : 0;
+    const std::uint32_t end = is_one_key ? first + 1 : space.shards();
+    std::size_t absent = 0;
+    std::set<node_id> holders;
+    for (std::uint32_t number = first; number < end; ++number) {
+        const shard* const found = space.serving_copy(number);
+        if (found == nullptr || found->is_loading()) {
+            ++absent;
+            std::ranges::copy(space.replicas(number), std::inserter(holders, holders.end()));
+            continue;
+        }
+        const store_finder store = [&, number, began_as = found->self()]() -> const object_store& {
+            shard* const copy = space.serving_copy(number);
+            if (copy == nullptr || copy->is_loading() || copy->self() != began_as) {
+                throw_error(errc::not_ready, fmt::format("shard {} of keyspace {} has moved or reloaded, so "
+                                                         "objects may be missing: repeat the command",
+                                                         number, keyspace_));
+            }
+            return copy->objects();
+        };
+        co_await print_store(store);
+    }
+    if (absent > 0) {
+        reply_.omitted.push_back(fmt::format(
+            "{} of keyspace {}, which this node does not serve; the replicas are nodes {}",
+            is_one_key ? "the key's shard" : fmt::format("{} of the {} shards", absent, space.shards()),
+            keyspace_, fmt::join(holders, ", ")));
+    }
 }
 
 net::task<> object_printer::pause() {
@@ -115,11 +166,20 @@ void object_printer::expect_known_type() const {
     }
 }
 
-net::task<> object_printer::print_all() {
+net::task<> object_printer::print_store(store_finder store) {
+    if (command_.action == objects_command::verb::get) {
+        for (const auto& type : store().types().all()) {
+            const stored_object* const found = store().find_object(*type, command_.key);
+            if (is_present(found) && is_wanted(*found)) {
+                print(*type, command_.key, found);
+            }
+        }
+        co_return;
+    }
     // The order of the table needs no index of sorted keys, which would stay in the node's memory.
-    for (std::size_t index = objects_.table().find_present(0); index < objects_.indices();
-         index = objects_.table().find_present(index + 1)) {
-        const stored_object& object = objects_.at(index);
+    for (std::size_t index = store().table().find_present(0); index < store().indices();
+         index = store().table().find_present(index + 1)) {
+        const stored_object& object = store().at(index);
         if (is_wanted(object) && is_present(&object)) {
             print(object.type(), object.key(), &object);
         }
@@ -138,7 +198,7 @@ net::task<> object_printer::watch() {
             has_changes.set();
         }
     });
-    co_await print_all();
+    co_await print_store(ordinary_);
     for (;;) {
         co_await out_.flush();
         co_await has_changes.wait();
@@ -158,11 +218,12 @@ net::task<> object_printer::watch() {
 }
 
 void object_printer::print(const object_type& type, std::string_view key, const stored_object* object) {
-    out_.add(fmt::format(R"({{"key":{},"type":{},{}}})"
+    out_.add(fmt::format(R"({{{}"key":{},"type":{},{}}})"
                          "\n",
-                         json_of(key), json_of(type.name()),
+                         keyspace_.empty() ? "" : R"("keyspace":)" + json_of(keyspace_) + ',', json_of(key),
+                         json_of(type.name()),
                          is_present(object) ? describe_value(*object) : R"("removed":true)"));
-    ++lines_;
+    ++reply_.number;
 }
 
 std::string object_printer::describe_value(const stored_object& object) const {
@@ -193,8 +254,7 @@ std::string object_printer::describe_value(const stored_object& object) const {
                        json_of(item.key), item.revision.value, ttl, json_of(item.value));
 }
 
-[[nodiscard]] net::task<std::uint64_t> run_printer(node* source, objects_command command,
-                                                   command_output* out) {
+[[nodiscard]] net::task<admin_reply> run_printer(node* source, objects_command command, command_output* out) {
     object_printer printer(*source, std::move(command), *out);
     co_return co_await printer.run();
 }
@@ -202,7 +262,7 @@ std::string object_printer::describe_value(const stored_object& object) const {
 } // namespace
 
 // This is no coroutine, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
-net::task<std::uint64_t> print_objects(node& source, objects_command command, command_output& out) {
+net::task<admin_reply> print_objects(node& source, objects_command command, command_output& out) {
     return run_printer(&source, std::move(command), &out);
 }
 

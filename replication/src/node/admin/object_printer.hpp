@@ -12,10 +12,10 @@
 
 namespace phoenix::replication::detail {
 
-/// These return the number of lines; a watch ends only with an error. They throw errc::not_ready while the node is
+/// These count their lines; a watch ends only with an error. They throw errc::not_ready while the node is
 /// loading, errc::unknown_type, and like command_output::flush(). The references must outlive the task.
-[[nodiscard]] net::task<std::uint64_t> print_objects(node& source, objects_command command,
-                                                     command_output& out);
+[[nodiscard]] net::task<admin_reply> print_objects(node& source, objects_command command,
+                                                   command_output& out);
 [[nodiscard]] net::task<std::uint64_t> print_keys(raft::kv source, objects_command command,
                                                   command_output& out);
 

@@ -14,13 +14,17 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <string_view>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
 /// The timeout of each request to a shard or a Raft group.
 inline constexpr net::nanoseconds backup_timeout = std::chrono::seconds(10);
 
-/// A keyspace. This interface keeps the node's library independent of that of keyspaces.
+class shard;
+
+/// A keyspace, for backups and for phoenix-admin. This interface keeps their libraries independent of its own.
 class backed_up_keyspace {
 public:
     virtual ~backed_up_keyspace() = default;
@@ -37,6 +41,11 @@ public:
     /// must outlive the task.
     [[nodiscard]] virtual net::task<result<>> save(std::uint32_t shard, causal_token& seen,
                                                    backup_writer& out) = 0;
+
+    /// See keyspace::shard_of(), shard_status::replicas and raw_keyspace::serving_copy().
+    [[nodiscard]] virtual std::uint32_t shard_of(std::string_view key) const = 0;
+    [[nodiscard]] virtual std::vector<node_id> replicas(std::uint32_t number) const = 0;
+    [[nodiscard]] virtual shard* serving_copy(std::uint32_t number) const = 0;
 
     /// See raw_keyspace::has_opened_everywhere().
     [[nodiscard]] virtual bool has_opened_everywhere() const = 0;

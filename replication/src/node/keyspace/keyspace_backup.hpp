@@ -34,6 +34,16 @@ public:
     [[nodiscard]] net::task<result<>> save(std::uint32_t shard, causal_token& seen,
                                            backup_writer& out) override;
 
+    [[nodiscard]] std::uint32_t shard_of(std::string_view key) const override { return space_.shard_of(key); }
+
+    [[nodiscard]] std::vector<node_id> replicas(std::uint32_t number) const override {
+        return space_.status(number).replicas;
+    }
+
+    [[nodiscard]] shard* serving_copy(std::uint32_t number) const override {
+        return raw_keyspace::of(space_).serving_copy(number);
+    }
+
     [[nodiscard]] bool has_opened_everywhere() const override {
         return raw_keyspace::of(space_).has_opened_everywhere();
     }

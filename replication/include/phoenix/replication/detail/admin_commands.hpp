@@ -99,7 +99,7 @@ struct admin_reply {
     /// True if the same command can succeed later, without the help of an operator.
     bool is_pending = false;
     std::uint64_t number = 0;
-    /// See backup_summary::omitted.
+    /// The data that a backup or a listing has left out.
     std::vector<std::string> omitted = {};
 };
 
