@@ -8,6 +8,7 @@ The test takes python_node and rpc from the build tree of PHOENIX_PEER.
 
 import io
 import os
+import signal
 import struct
 import subprocess
 import sys
@@ -263,6 +264,14 @@ def a_client_of_a_loading_node_says_why_it_waits():
             clients[0].close()
 
 
+def a_client_leaves_a_silent_member(ports, nodes):
+    with Client([f"{HOST}:{port}" for port in ports], "hello", SECRET, [COUNTER]) as client:
+        nodes[0].process.send_signal(signal.SIGSTOP)
+        with connect(ports[1]) as other:
+            other.update(COUNTER, "unheard", "increment", 7)
+        within(20, lambda: client.read(COUNTER, "unheard") == 7, "the client to turn to the other member")
+
+
 def run(_given, random):
     ports = free_ports(2)
     with Program(NODE, 1, *ports) as first, Program(NODE, 2, *ports[::-1]) as second:
@@ -271,6 +280,7 @@ def run(_given, random):
         forgeries_are_refused(ports[0])
         a_repair_does_not_undo_a_later_change(ports[0])
         a_descent_finds_differences(ports, random)
+        a_client_leaves_a_silent_member(ports, (first, second))
     a_client_of_a_loading_node_says_why_it_waits()
     a_program_without_optional_parts_says_so()
 

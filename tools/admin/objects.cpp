@@ -32,8 +32,9 @@ exit_code show_objects(objects_arguments& options) {
     const bool is_get = options.request.action == objects_verb::get;
     if (is_get && reply.number == 0) {
         std::cerr << "phoenix-admin get: "
-                  << (options.request.group.empty() ? "this node shows no object with this key\n"
-                                                    : "the group lacks this key\n");
+                  << (options.request.group.empty()
+                          ? "this node shows no object with this key; for an agreed key, pass --group\n"
+                          : "the group lacks this key\n");
     }
     for (const std::string& each : reply.omitted) {
         std::cerr << "NOT SHOWN: " << printable(each) << '\n';

@@ -8,6 +8,7 @@
 #include <exception>
 #include <iostream>
 #include <map>
+#include <stdexcept>
 #include <string>
 #include <utility>
 
@@ -50,7 +51,11 @@ int main(int argc, char** argv) {
     }
     const std::string chosen = app.get_subcommands().front()->get_name();
     try {
-        return actions.at(chosen)();
+        const exit_code status = actions.at(chosen)();
+        if (!std::cout.flush()) {
+            throw std::runtime_error("the output could not be written");
+        }
+        return status;
     } catch (const std::exception& error) {
         std::cerr << "phoenix-admin " << chosen << ": " << printable(error.what()) << '\n';
         return failure();

@@ -32,8 +32,8 @@ class Client:
     """Reads and changes objects of the given `types`, through one of the members at `addresses`.
 
     The client has no thread, and is not thread-safe. Each call first handles the frames that have arrived. If the link
-    has ended, the call tries the addresses in turn, and loads a new copy. It raises Unavailable once it has tried all
-    of them, and `timeout` seconds have passed. Later calls try again.
+    has ended or been silent for 3 s, the call tries the addresses in turn, and loads a new copy. It raises Unavailable
+    once it has tried all of them, and `timeout` seconds have passed. Later calls try again.
 
     A member drops a client that is silent for 5 s. Call poll() while idle to avoid loading the copy again.
     """

@@ -15,6 +15,7 @@ CHILDREN, LIST = 0, 2  # the queries of merkle_request
 CALL_TIMEOUT_NS = 5 * 10**9
 PATIENCE_SECONDS_MIN, PATIENCE_SECONDS_MAX = 3, 60
 CATCH_UP_SECONDS_MAX = 0.1
+SILENCE_SECONDS_MAX = 3  # a member sends a frame every second
 WRITE_OVERHEAD_BYTES = 256  # more than a write's frame has besides the key and the operation
 LISTED_MAX = 32  # For a subtree with more objects, another step down is cheaper than a list.
 
@@ -40,6 +41,7 @@ class Session:
         self.tree = MerkleTree(cluster, secret, tree_only)
         self.clock = 0, time.monotonic()  # a cluster time, and the moment at which it was read
         self.is_complete = False
+        self.last_frame_at = time.monotonic()
         self.partial_state = b""  # the beginning of a state that continues in the next frame
         self.overtaken = None  # during a repair: the names of the objects that have arrived since it began
         self.frames, self.calls = count(1), count(1)
@@ -101,10 +103,13 @@ class Session:
         deadline = time.monotonic() + CATCH_UP_SECONDS_MAX
         while self.link.has_input() and time.monotonic() < deadline:
             self.poll()
+        if time.monotonic() - self.last_frame_at > SILENCE_SECONDS_MAX:
+            raise TimeoutError("the member is silent, so the copy may be stale")
 
     def poll(self):
         """Waits for a frame, normally at most a second, and handles it. Returns its table's name and its payload."""
         table, payload = self.link.receive()
+        self.last_frame_at = time.monotonic()
         if table == "Ping":
             self.link.send("Pong", token=decode(table, payload).token)
         elif table == "ClientObjects":

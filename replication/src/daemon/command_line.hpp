@@ -27,12 +27,20 @@ inline constexpr char literal_mark = '\0';
     return text;
 }
 
+/// Refuses the next flag as a value, as after `--data $UNSET`. Such a value can be given as `--data=--odd`.
+[[nodiscard]] inline std::string unless_flag(std::string text) {
+    if (text.starts_with("--") && !text.ends_with(literal_mark)) {
+        throw CLI::ValidationError("expected a value, found another flag");
+    }
+    return text;
+}
+
 /// Returns the arguments with the marks that they need, in the reverse order that CLI::App::parse() expects.
 [[nodiscard]] inline std::vector<std::string> literal_arguments(int count, char** values) {
     std::vector<std::string> arguments;
     for (int index = count - 1; index > 0; --index) {
         std::string& argument = arguments.emplace_back(values[index]);
-        if (argument.ends_with(']') || argument.ends_with('=')) {
+        if (argument.ends_with(']') || argument.ends_with('=') || argument.find("=--") != std::string::npos) {
             argument += literal_mark;
         }
     }
@@ -43,6 +51,9 @@ inline constexpr char literal_mark = '\0';
 inline void accept_literal_arguments(CLI::App& app) {
     for (CLI::Option* const option : app.get_options()) {
         option->transform(without_literal_mark);
+        if (!option->get_positional()) {
+            option->transform(unless_flag); // runs first
+        }
         if (option->get_items_expected_max() == 0) {
             option->check(
                 CLI::IsMember({"true", "false", "yes", "no", "on", "off", "1", "0"}).description(""));

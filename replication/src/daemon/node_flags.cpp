@@ -314,6 +314,10 @@ void node_flags::apply_files() {
     if (flags_.is_given("--data") && options_.directory.empty()) {
         throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
     }
+    if (std::error_code ignored; std::filesystem::exists(options_.directory, ignored) &&
+                                 !std::filesystem::is_directory(options_.directory, ignored)) {
+        throw std::invalid_argument("--data: expected a directory, found a file at " + options_.directory);
+    }
     if (flags_.is_given("--record") && options_.recording.path.empty()) {
         throw std::invalid_argument("--record: expected the path of a file, found an empty text");
     }

@@ -78,7 +78,10 @@ std::string read_flag_file(const std::string& flag, const std::string& path, std
         throw std::runtime_error(fmt::format("{}: expected at most {} bytes in {}", flag, bytes_max, path));
     }
     if (!file.eof() || file.bad()) {
-        throw std::runtime_error(flag + ": expected a file that can be read, found none at " + path);
+        std::error_code ignored;
+        throw std::runtime_error(
+            flag + ": expected a file that can be read, found none at " + path +
+            (std::filesystem::is_regular_file(path, ignored) ? ": check its owner and its mode" : ""));
     }
     return text;
 }

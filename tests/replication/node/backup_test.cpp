@@ -770,6 +770,17 @@ BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission) {
     BOOST_TEST((saved.omitted.empty() && saved.groups.empty()));
 }
 
+BOOST_AUTO_TEST_CASE(a_group_that_was_lost_to_damage_is_an_omission) {
+    backup_lab lab({.nodes = 1, .factor = 1});
+    lab.start();
+    lab.await(1, lab.settings().put("serial", "39")).throw_if_failed();
+    BOOST_TEST(lab.await(1, store_whole_file("/data/raft/checkpoint", file_bytes(100))));
+    lab.restart(lab[1]);
+    lab.world.run_for(20s);
+    BOOST_TEST(
+        has_all(failure_text([&] { static_cast<void>(lab.save()); }), {"would lack group", "damaged-*"}));
+}
+
 // --- Large objects.
 
 BOOST_AUTO_TEST_CASE(a_shard_is_saved_anew_if_its_source_dies) {

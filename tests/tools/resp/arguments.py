@@ -87,6 +87,9 @@ def check(given, _):
         run("the options are valid", *peer, "--member", "2", "1", "--member=3", "--strict-nx=false")
         run("--strict-nx: ", *peer, "--strict-nx=0x1")
         run("--data: expected", *peer, "--data=", "--strict-nx")
+        run("--data: expected a value, found another flag", *peer, "--data", "--strict-nx")
+        run("the options are valid", *peer, "--data=--odd")
+        run("--data: expected a directory", *peer, "--data", cluster.secret_file)
         run("Argument 8 was not expected", *peer, "[a]")
         for text in ("[127.0.0.1:1,127.0.0.1:2]", "[]", "[[aa]]", "{}", "%%", '"127.0.0.1:1"', "a="):
             run(f"found {text}: ", *peer, "--listen", text)

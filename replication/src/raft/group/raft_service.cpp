@@ -326,6 +326,13 @@ net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanos
             throw_error(errc::unavailable, fmt::format("looking for group {}: {}", name, obstacle));
         }
         taken.holder = node_id(peers.find(&codec::raft_survey::has_group));
+        // A group whose members have all lost their logs looks like one that was never created.
+        if (!group.has_data() && taken.holder == 0 &&
+            (context_->has_damaged_files || peers.find(&codec::raft_survey::has_damaged_files) != 0)) {
+            throw_error(errc::unavailable,
+                        "no node has the group, but its data may be in files raft/damaged-*. "
+                        "To give it up, remove these files and start their nodes again");
+        }
         if (!group.has_data() && (taken.holder == 0 || group.voters_wanted == 0)) {
             co_return taken;
         }

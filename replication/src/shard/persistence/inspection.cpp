@@ -247,6 +247,12 @@ private:
 /// Adds the copies that only the journal names to `stored`. The report lists the placed ones in the same order.
 [[nodiscard]] net::task<directory_report> inspect_once(std::string directory, manifest& stored,
                                                        std::function<void(const record&)> visit) {
+    // Raft's segments have the same names. They would seem damaged, and a repair would discard them.
+    const bool is_raft_directory = co_await exists(directory + "/disk");
+    if (is_raft_directory) {
+        throw_error(errc::invalid_request,
+                    directory + " holds a Raft log: expected the node's data directory, usually its parent");
+    }
     directory_report found;
     found.is_marked = co_await exists(damage_mark(directory));
     const std::uint64_t from = stored.first_record;

@@ -258,6 +258,19 @@ BOOST_AUTO_TEST_CASE(a_directory_belongs_to_one_process) {
                           [](const auto& e) { return e.code() == errc::storage_in_use; });
 }
 
+BOOST_AUTO_TEST_CASE(a_raft_directory_is_neither_judged_nor_repaired) {
+    const net::testing::temporary_folder here;
+    const std::string folder = make_folder(here, "raft");
+    std::ofstream(folder + "/disk") << "the id";
+    std::ofstream(folder + "/segment-1") << std::string(1000, 'x');
+    const auto is_refusal = [](const std::system_error& e) {
+        return e.code() == errc::invalid_request;
+    };
+    BOOST_CHECK_EXCEPTION(inspect(folder), std::system_error, is_refusal);
+    BOOST_CHECK_EXCEPTION(net::loop().run(repair_directory(folder)), std::system_error, is_refusal);
+    BOOST_TEST(std::filesystem::file_size(folder + "/segment-1") == 1000U);
+}
+
 BOOST_AUTO_TEST_CASE(a_repair_drops_only_the_damaged_record) {
     const net::testing::temporary_folder here;
     const std::string folder = make_folder(here, "node");
