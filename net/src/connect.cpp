@@ -2,6 +2,7 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 
 #include "kernel/look_up.hpp"
 #include "kernel/op_awaiter.hpp"
@@ -13,7 +14,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
-#include <exception>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -35,7 +36,7 @@ task<stream> connect(endpoint peer, stream_options options) {
         const std::error_code error = detail::result_error(result);
         const char* const hint = result == -ENOENT ? ", whose server must be started first"
                                                    : detail::hint_at_interface(peer, error);
-        throw_error(error, "connect to " + peer.to_string() + hint);
+        co_return detail::failure(error, "connect to " + peer.to_string() + hint);
     }
     co_return stream(here, connection, options);
 }
@@ -44,7 +45,9 @@ task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port) {
     detail::check_host_name(host);
     detail::op_awaiter<resolve_op> resolving(host, port);
     const int result = co_await resolving;
-    detail::check_lookup_result(host, result);
+    if (result != 0) {
+        co_return detail::lookup_failure(host, result);
+    }
     co_return std::move(resolving.endpoints);
 }
 
@@ -75,26 +78,29 @@ namespace {
 
 /// Returns the addresses of a service's targets. Throws only if no target has an address.
 task<std::vector<endpoint>> resolve_targets(std::string service) {
-    const std::vector<service_record> records = co_await resolve_service(service);
-    if (records.empty()) {
-        throw_error(errc::host_not_found, "resolve " + service + ": the domain does not offer this service");
+    const auto records = co_await as_result(resolve_service(service));
+    if (!records) {
+        co_return detail::failure_of(records);
+    }
+    if (records->empty()) {
+        co_return detail::failure(errc::host_not_found,
+                                  "resolve " + service + ": the domain does not offer this service");
     }
     std::vector<endpoint> all;
-    std::exception_ptr failure;
-    for (const service_record& each : records) {
-        try {
-            const std::vector<endpoint> found = co_await resolve(each.target, each.port);
-            all.insert(all.end(), found.begin(), found.end());
-        } catch (const std::system_error& e) {
-            if (is_canceled(e.code())) {
-                throw;
-            }
+    std::optional<detail::failure> failure;
+    for (const service_record& each : *records) {
+        const auto found = co_await as_result(resolve(each.target, each.port));
+        if (found) {
+            all.insert(all.end(), found->begin(), found->end());
+        } else if (is_canceled(found.error())) {
+            co_return detail::failure_of(found);
+        } else if (!failure || found.error() != errc::host_not_found) {
             // Prefers an error that is worth a retry.
-            failure = !failure || e.code() != errc::host_not_found ? std::current_exception() : failure;
+            failure = detail::failure_of(found);
         }
     }
     if (all.empty() && failure) {
-        std::rethrow_exception(failure);
+        co_return std::move(*failure);
     }
     co_return all;
 }
@@ -110,16 +116,22 @@ task<std::vector<endpoint>> resolve_address(std::string text) {
         co_return std::vector<endpoint>(1, endpoint::parse(text));
     }
     if (is_service_name(text)) {
-        co_return co_await resolve_targets(std::move(text));
+        co_return co_await detail::pass_on(resolve_targets(std::move(text)));
     }
     const host_and_port wanted = host_and_port::parse(text);
-    co_return co_await resolve(wanted.host, wanted.port);
+    co_return co_await detail::pass_on(resolve(wanted.host, wanted.port));
 }
 
 namespace {
 
-task<stream> connect_to_one_of(std::vector<endpoint> addresses, std::string name, stream_options options,
-                               nanoseconds per_address) {
+task<stream> connect_to_one_of(task<std::vector<endpoint>> resolving, std::string name,
+                               stream_options options, nanoseconds per_address) {
+    options.validate();
+    auto resolved = co_await as_result(std::move(resolving));
+    if (!resolved) {
+        co_return detail::failure_of(resolved);
+    }
+    std::vector<endpoint>& addresses = *resolved;
     const auto is_unreachable = [&options](const endpoint& each) {
         return options.source && options.source->family() != each.family();
     };
@@ -128,34 +140,31 @@ task<stream> connect_to_one_of(std::vector<endpoint> addresses, std::string name
         std::erase_if(addresses, is_unreachable);
     }
     for (const endpoint& address : addresses) {
-        const bool is_last = &address == &addresses.back();
-        try {
-            if (is_last) {
-                co_return co_await connect(address, options);
-            }
-            co_return co_await with_deadline(connect(address, options), per_address);
-        } catch (const std::system_error& e) {
-            if (is_last || is_canceled(e.code())) {
-                throw;
-            }
+        if (&address == &addresses.back()) {
+            co_return co_await detail::pass_on(connect(address, options));
+        }
+        auto connected = co_await as_result(with_deadline(connect(address, options), per_address));
+        if (connected) {
+            co_return *std::move(connected);
+        }
+        if (is_canceled(connected.error())) {
+            co_return detail::failure_of(connected);
         }
     }
-    throw_error(errc::host_not_found, "resolve " + name + ": found no IPv4 or IPv6 address");
+    co_return detail::failure(errc::host_not_found, "resolve " + name + ": found no IPv4 or IPv6 address");
 }
 
 } // namespace
 
 task<stream> connect_to_host(std::string host, std::uint16_t port, stream_options options,
                              nanoseconds per_address) {
-    options.validate();
-    std::vector<endpoint> addresses = co_await resolve(host, port);
-    co_return co_await connect_to_one_of(std::move(addresses), std::move(host), options, per_address);
+    task<std::vector<endpoint>> resolving = resolve(host, port);
+    return connect_to_one_of(std::move(resolving), std::move(host), options, per_address);
 }
 
 task<stream> connect_to(std::string text, stream_options options, nanoseconds per_address) {
-    options.validate();
-    std::vector<endpoint> addresses = co_await resolve_address(text);
-    co_return co_await connect_to_one_of(std::move(addresses), std::move(text), options, per_address);
+    task<std::vector<endpoint>> resolving = resolve_address(text);
+    return connect_to_one_of(std::move(resolving), std::move(text), options, per_address);
 }
 
 } // namespace phoenix::net

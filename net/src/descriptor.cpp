@@ -1,5 +1,6 @@
 #include <phoenix/net/descriptor.hpp>
 
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/error.hpp>
 
 #include "kernel/op_awaiter.hpp"
@@ -22,7 +23,8 @@ task<> until_ready(int descriptor, short events) {
         result = co_await polling;
     }
     if (result < 0) {
-        throw_error(detail::result_error(result), fmt::format("wait for the descriptor {}", descriptor));
+        const std::string what = fmt::format("wait for the descriptor {}", descriptor);
+        co_return co_await detail::fail_with(detail::result_error(result), what);
     }
 }
 

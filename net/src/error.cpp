@@ -172,16 +172,6 @@ bool is_canceled(std::error_code code) noexcept {
     return code == std::errc::operation_canceled;
 }
 
-std::string message_of(const std::exception_ptr& error) {
-    try {
-        std::rethrow_exception(error);
-    } catch (const std::exception& e) {
-        return e.what();
-    } catch (...) {
-        return "not a std::exception";
-    }
-}
-
 void throw_error(std::error_code code, const char* what) {
     throw std::system_error(code, what);
 }

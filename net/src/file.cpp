@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/semaphore.hpp>
 
 #include "file_op.hpp"
@@ -72,20 +73,20 @@ void expect_writable(const shared_core& file, const char* what) {
     }
 }
 
-[[noreturn]] void fail(const shared_core& file, int result, const char* what) {
-    throw_error(detail::result_error(result), fmt::format("{} {}", what, file->path));
+[[nodiscard]] detail::failure failure_in(const shared_core& file, int result, const char* what) {
+    return {detail::result_error(result), fmt::format("{} {}", what, file->path)};
 }
 
-[[noreturn]] void fail(const shared_core& file, int result, const char* what, std::uint64_t offset,
-                       std::uint64_t bytes) {
-    throw_error(detail::result_error(result),
-                fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path));
+[[nodiscard]] detail::failure failure_in(const shared_core& file, int result, const char* what,
+                                         std::uint64_t offset, std::uint64_t bytes) {
+    return {detail::result_error(result),
+            fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path)};
 }
 
 /// Rejects ranges beyond `offset_max`. The kernel's offsets are signed, so it would misinterpret such a range.
 void expect_range(const shared_core& file, const char* what, std::uint64_t offset, std::uint64_t bytes) {
     if (offset > offset_max || bytes > offset_max - offset) {
-        fail(file, -EFBIG, what, offset, bytes);
+        failure_in(file, -EFBIG, what, offset, bytes).raise();
     }
 }
 
@@ -101,7 +102,7 @@ task<std::size_t> read(shared_core file, std::uint64_t offset, std::span<std::by
         reading.target = &file->opened;
         const int result = co_await reading;
         if (result < 0 && result != -EINTR) {
-            fail(file, result, what, offset, out.size());
+            co_return failure_in(file, result, what, offset, out.size());
         }
         PHOENIX_ASSERT(std::cmp_less_equal(result, reading.buffer.size()),
                        "a read returns at most the bytes that it was asked for", result,
@@ -129,11 +130,11 @@ task<> write(shared_core file, std::uint64_t offset, std::span<const std::byte> 
             if (is_durable && result != -ECANCELED) {
                 file->sync_failure = detail::result_error(result);
             }
-            fail(file, result, what, offset, all);
+            co_return co_await detail::fail_with(failure_in(file, result, what, offset, all));
         }
         if (result == 0) {
             // The device accepts no data and reports no error.
-            fail(file, -EIO, what, offset, all);
+            co_return co_await detail::fail_with(failure_in(file, -EIO, what, offset, all));
         }
         PHOENIX_ASSERT(std::cmp_less_equal(result, data.size()),
                        "a write takes at most the bytes that it was given", result, data.size());
@@ -147,7 +148,10 @@ task<> synchronize(shared_core file) {
     constexpr const char* what = "synchronize";
     expect_writable(file, what);
     const std::uint64_t next = file->syncs_begun + 1;
-    const auto turn = co_await file->synchronizing.acquire();
+    const auto turn = co_await as_result(file->synchronizing.acquire());
+    if (!turn) {
+        co_return co_await detail::fail_with(detail::failure_of(turn));
+    }
     expect_writable(file, what);
     if (file->last_synced >= next) {
         // Another synchronization began after this call and has succeeded, so the writes are already durable.
@@ -161,7 +165,7 @@ task<> synchronize(shared_core file) {
         if (result != -ECANCELED) {
             file->sync_failure = detail::result_error(result);
         }
-        fail(file, result, what);
+        co_return co_await detail::fail_with(failure_in(file, result, what));
     }
     PHOENIX_ASSERT(file->last_synced < own && own <= file->syncs_begun,
                    "one synchronization of a file runs at a time", file->last_synced, own, file->syncs_begun);
@@ -171,12 +175,17 @@ task<> synchronize(shared_core file) {
 task<> write_durably(shared_core file, std::uint64_t offset, std::span<const std::byte> data) {
     expect_open(file);
     if (file->owner.backend().native_descriptor(file->opened) < 0) {
-        co_await write(file, offset, data);
-        co_await synchronize(file);
-        co_return;
+        const auto written = co_await as_result(write(file, offset, data));
+        if (!written) {
+            co_return co_await detail::fail_with(detail::failure_of(written));
+        }
+        co_return co_await detail::pass_on(synchronize(file));
     }
-    const auto turn = co_await file->synchronizing.acquire();
-    co_await write(file, offset, data, true);
+    const auto turn = co_await as_result(file->synchronizing.acquire());
+    if (!turn) {
+        co_return co_await detail::fail_with(detail::failure_of(turn));
+    }
+    co_return co_await detail::pass_on(write(file, offset, data, true));
 }
 
 task<std::uint64_t> measure(shared_core file) {
@@ -185,7 +194,7 @@ task<std::uint64_t> measure(shared_core file) {
     measuring.target = &file->opened;
     const int result = co_await measuring;
     if (result < 0) {
-        fail(file, result, "find the size of");
+        co_return failure_in(file, result, "find the size of");
     }
     co_return measuring.bytes;
 }
@@ -198,7 +207,7 @@ task<> change_size(shared_core file, std::uint64_t bytes) {
     resizing.target = &file->opened;
     const int result = co_await detail::uninterrupted(resizing);
     if (result < 0) {
-        fail(file, result, what);
+        co_return co_await detail::fail_with(failure_in(file, result, what));
     }
 }
 
@@ -213,7 +222,7 @@ task<> take_room(shared_core file, std::uint64_t offset, std::uint64_t bytes) {
     taking.target = &file->opened;
     const int result = co_await detail::uninterrupted(taking);
     if (result < 0) {
-        fail(file, result, what, offset, bytes);
+        co_return co_await detail::fail_with(failure_in(file, result, what, offset, bytes));
     }
 }
 
@@ -226,7 +235,7 @@ task<file> file::open(std::string path, file_options options) {
     detail::op_awaiter<open_file_op> opening(argument, options);
     const int result = co_await detail::uninterrupted(opening);
     if (result < 0) {
-        throw_error(detail::result_error(result), "open " + path);
+        co_return detail::failure(detail::result_error(result), "open " + path);
     }
     handle& opened = *opening.opened;
     shared_core made;
@@ -293,7 +302,7 @@ bool file::try_lock() {
         return true;
     }
     if (errno != EWOULDBLOCK) {
-        fail(core_, -errno, "lock");
+        failure_in(core_, -errno, "lock").raise();
     }
     return false;
 }

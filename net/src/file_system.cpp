@@ -1,3 +1,4 @@
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 
@@ -20,7 +21,8 @@ task<> run_on_path(op_kind kind, const char* what, std::string path) {
     detail::op_awaiter<path_op> running(kind, argument);
     const int result = co_await detail::uninterrupted(running);
     if (result < 0) {
-        throw_error(detail::result_error(result), fmt::format("{} {}", what, path));
+        const std::string action = fmt::format("{} {}", what, path);
+        co_return co_await detail::fail_with(detail::result_error(result), action);
     }
 }
 
@@ -33,7 +35,8 @@ task<> rename_file(std::string from, std::string to) {
     detail::op_awaiter<rename_op> renaming(from_path, to_path);
     const int result = co_await detail::uninterrupted(renaming);
     if (result < 0) {
-        throw_error(detail::result_error(result), fmt::format("rename {} to {}", from, to));
+        const std::string action = fmt::format("rename {} to {}", from, to);
+        co_return co_await detail::fail_with(detail::result_error(result), action);
     }
 }
 
@@ -54,7 +57,7 @@ task<std::vector<std::string>> list_directory(std::string path) {
     detail::op_awaiter<list_directory_op> listing(detail::path_argument(what, path));
     const int result = co_await listing;
     if (result < 0) {
-        throw_error(detail::result_error(result), fmt::format("{} {}", what, path));
+        co_return detail::failure(detail::result_error(result), fmt::format("{} {}", what, path));
     }
     std::ranges::sort(listing.names);
     co_return std::move(listing.names);

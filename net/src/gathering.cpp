@@ -63,6 +63,10 @@ bool gathering::start(strand& waiting) {
     return true;
 }
 
+failure gathering::take_failure() noexcept {
+    return failure(std::move(failure_));
+}
+
 void gathering::note_end(gathered& member) noexcept {
     PHOENIX_ASSERT(running_ > 0 && running_ <= size_, "each branch ends once", running_, size_);
     const std::exception_ptr error = member.error();

@@ -38,9 +38,13 @@ listener_core::listener_core(loop& owner, handle& socket, const stream_options& 
     : bound_source(owner, socket), accepted_options_(accepted_options), configures_(configures),
       accept_(*this, socket) {}
 
+failure listener_core::take_failure() noexcept {
+    return {result_error(std::exchange(failure_, 0)), "accept"};
+}
+
 handle& listener_core::take() {
-    if (accepted_ == nullptr) {
-        throw_error(result_error(std::exchange(failure_, 0)), "accept");
+    if (has_failed()) {
+        take_failure().raise();
     }
     return *std::exchange(accepted_, nullptr);
 }

@@ -1,6 +1,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include <phoenix/net/cpu_set.hpp>
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/detail/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/metrics.hpp>
@@ -439,16 +440,8 @@ void loop::give_write_block(std::byte* block) noexcept {
 }
 
 bool loop::is_cancellation(const std::exception_ptr& error) noexcept {
-    if (error == nullptr) {
-        return false;
-    }
-    try {
-        std::rethrow_exception(error);
-    } catch (const std::system_error& e) {
-        return is_canceled(e.code());
-    } catch (...) {
-        return false;
-    }
+    const std::system_error* const found = detail::system_error_in(error);
+    return found != nullptr && is_canceled(found->code());
 }
 
 } // namespace phoenix::net

@@ -126,10 +126,9 @@ void scope::join_awaiter::resume(runnable& self) noexcept {
 }
 
 void scope::join_awaiter::await_resume() {
-    if (!throws_ || target_.failure_ == nullptr) {
-        return;
+    if (await_failed()) {
+        std::rethrow_exception(await_failure());
     }
-    std::rethrow_exception(target_.take_failure());
 }
 
 } // namespace phoenix::net

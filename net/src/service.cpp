@@ -60,7 +60,9 @@ task<std::vector<service_record>> resolve_service(std::string name) {
     detail::op_awaiter<resolve_op> resolving(name, std::uint16_t{0});
     resolving.services = &records;
     const int result = co_await resolving;
-    detail::check_lookup_result(name, result);
+    if (result != 0) {
+        co_return detail::lookup_failure(name, result);
+    }
     // A target with a colon is no host name, and could be mistaken for another kind of address.
     std::erase_if(records, [](const service_record& each) {
         return each.target == "." || each.target.find(':') != std::string::npos;

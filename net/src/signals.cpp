@@ -2,6 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/stream.hpp>
 
 #include "signal_source.hpp"
@@ -128,7 +129,10 @@ task<int> until_own_signal(detail::signal_source& source, std::vector<int> signa
     int signal = expected.take();
     while (signal == 0) {
         source.arrived.reset();
-        co_await source.arrived.wait();
+        const auto woken = co_await as_result(source.arrived.wait());
+        if (!woken) {
+            co_return detail::failure_of(woken);
+        }
         signal = expected.take();
     }
     co_return signal;
@@ -139,7 +143,7 @@ task<int> until_own_signal(detail::signal_source& source, std::vector<int> signa
 task<int> until_signal(std::vector<int> signals) {
     loop& here = co_await this_loop();
     if (detail::signal_source* const own = here.backend().own_signals()) {
-        co_return co_await until_own_signal(*own, std::move(signals));
+        co_return co_await detail::pass_on(until_own_signal(*own, std::move(signals)));
     }
     waker awake;
     stream wakes = stream::adopt(here, {awake.take_reading_end()});
@@ -147,7 +151,10 @@ task<int> until_signal(std::vector<int> signals) {
     expected_signals expected(arrived, signals);
     int signal = expected.take();
     while (signal == 0) {
-        [[maybe_unused]] const auto bytes = co_await wakes.read_some();
+        const auto woken = co_await as_result(wakes.read_some());
+        if (!woken) {
+            co_return detail::failure_of(woken);
+        }
         signal = expected.take();
     }
     co_return signal;

@@ -21,6 +21,14 @@ bool sleep_awaiter::suspend() {
     return true;
 }
 
+detail::failure sleep_awaiter::await_failure() noexcept {
+    return {errc::canceled, "the sleep was cancelled"};
+}
+
+void sleep_awaiter::throw_canceled() {
+    await_failure().raise();
+}
+
 void sleep_awaiter::fire(timer& self) noexcept {
     auto& here = static_cast<sleep_awaiter&>(self);
     here.strand_->done_waiting();

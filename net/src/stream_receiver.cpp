@@ -57,6 +57,11 @@ void stream_receiver::throw_if_failed() const {
     }
 }
 
+failure stream_receiver::take_failure() noexcept {
+    release_current();
+    return {result_error(failure_), "receive"};
+}
+
 lent_buffer& stream_receiver::pop_buffer() noexcept {
     PHOENIX_ASSERT(queued_ > 0, "the number of queued buffers matches their list", queued_);
     lent_buffer& buffer = *first_;

@@ -21,9 +21,13 @@ udp_core::udp_core(loop& owner, handle& socket, const udp_options& options)
     }
 }
 
+failure udp_core::take_failure() noexcept {
+    return {result_error(std::exchange(failure_, 0)), "receive a datagram"};
+}
+
 std::span<const datagram> udp_core::take(std::size_t most) {
-    if (unread_.empty()) {
-        throw_error(result_error(std::exchange(failure_, 0)), "receive a datagram");
+    if (has_failed()) {
+        take_failure().raise();
     }
     const std::span<const datagram> taken = unread_.first(std::min(most, unread_.size()));
     unread_ = unread_.subspan(taken.size());

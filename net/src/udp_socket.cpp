@@ -2,6 +2,7 @@
 
 #include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "kernel/address.hpp"
@@ -89,9 +90,13 @@ task<> udp_socket::send(std::span<const datagram> batch) {
             batch = batch.subspan(static_cast<std::size_t>(result));
         } else if (result == -EAGAIN) {
             // A wait for a closed descriptor might never end.
-            co_await when_any(opened(core_).until_closed(), writable(native_descriptor()));
+            const auto woken =
+                co_await as_result(when_any(opened(core_).until_closed(), writable(native_descriptor())));
+            if (!woken) {
+                co_return co_await detail::fail_with(detail::failure_of(woken));
+            }
         } else if (result == -ECANCELED) {
-            throw_error(errc::canceled, "send a datagram");
+            co_return co_await detail::fail_with(errc::canceled, "send a datagram");
         } else {
             // One bad address must not cost the other peers their datagrams. A close would have freed received ones.
             opened(core_);
@@ -105,13 +110,13 @@ task<> udp_socket::send(std::span<const datagram> batch) {
         }
     }
     if (refusal) {
-        throw_error(refusal, refused);
+        co_return co_await detail::fail_with(refusal, refused);
     }
 }
 
 task<> udp_socket::send(datagram one) {
     const std::span<const datagram> batch(&one, 1);
-    co_await send(batch);
+    co_return co_await detail::pass_on(send(batch));
 }
 
 task<> udp_socket::send(std::span<const std::byte> data, const endpoint& peer) {

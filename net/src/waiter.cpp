@@ -16,6 +16,14 @@ bool waiter::suspend(bool ready, waiter_list& list) noexcept {
     return true;
 }
 
+failure waiter::cancellation() noexcept {
+    return {errc::canceled, "the wait was cancelled"};
+}
+
+void waiter::throw_canceled() {
+    cancellation().raise();
+}
+
 void waiter::stop(waitable& self) noexcept {
     auto& here = static_cast<waiter&>(self);
     // A waiter that is in no list has already been woken, and continues normally.

@@ -112,16 +112,14 @@ void check_host_name(const std::string& host) {
     }
 }
 
-void check_lookup_result(const std::string& host, int result) {
+failure lookup_failure(const std::string& host, int result) {
     if (result == -ECANCELED) {
-        throw_error(errc::canceled, "resolve " + host);
+        return {errc::canceled, "resolve " + host};
     }
     if (result == -EMFILE || result == -ENFILE) {
-        throw_error(resolve_error(result), "resolve " + host);
+        return {resolve_error(result), "resolve " + host};
     }
-    if (result != 0) {
-        throw_error(resolve_error(result), fmt::format("resolve {}: {}", host, ::gai_strerror(result)));
-    }
+    return {resolve_error(result), fmt::format("resolve {}: {}", host, ::gai_strerror(result))};
 }
 
 int look_up_service(const char* name, std::vector<service_record>& found,

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/endpoint.hpp>
 
 #include <cstdint>
@@ -18,8 +19,8 @@ namespace phoenix::net::detail {
 /// Throws errc::invalid_endpoint if the name cannot be passed to the C library.
 void check_host_name(const std::string& host);
 
-/// Throws if `result`, the result of a resolve_op, is an error code.
-void check_lookup_result(const std::string& host, int result);
+/// Describes the result of a resolve_op. Precondition: `result` is not 0.
+[[nodiscard]] failure lookup_failure(const std::string& host, int result);
 
 /// Appends the SRV records of `name` to `found`. Returns 0 or an error code of getaddrinfo. The call blocks. `server`
 /// is an IPv4 address that replaces the name servers of /etc/resolv.conf.

@@ -163,23 +163,25 @@ public:
     }
 
     void await_resume() {
-        const bool is_cancelled = was_stopped();
-        bool is_sent = false;
-        // Without a reservation, do not use `target_`: the channel may have been destroyed after this sender woke.
+        if (await_failed()) [[unlikely]] {
+            await_failure().raise();
+        }
+        --target_.promised_room_;
+        target_.push(value_);
+        target_.promise_room();
+    }
+
+    // Without a reservation, do not use `target_`: the channel may have been destroyed after this sender woke.
+    [[nodiscard]] bool await_failed() const noexcept {
+        return was_stopped() || !was_promised_ || target_.closed_;
+    }
+
+    [[nodiscard]] detail::failure await_failure() noexcept {
         if (was_promised_) {
             --target_.promised_room_;
-            is_sent = !is_cancelled && !target_.closed_;
-            if (is_sent) {
-                target_.push(value_);
-            }
             target_.promise_room();
         }
-        if (is_cancelled) [[unlikely]] {
-            throw_canceled();
-        }
-        if (!is_sent) {
-            throw_error(errc::closed, "send on a closed channel");
-        }
+        return was_stopped() ? cancellation() : detail::failure(errc::closed, "send on a closed channel");
     }
 
 private:
@@ -211,22 +213,28 @@ public:
     }
 
     std::optional<T> await_resume() {
-        const bool is_cancelled = was_stopped();
+        if (await_failed()) [[unlikely]] {
+            await_failure().raise();
+        }
         std::optional<T> taken;
         // Without a reservation, do not use `target_`: the channel may have been destroyed after this receiver woke.
         if (was_promised_) {
             --target_.promised_values_;
-            if (is_cancelled) [[unlikely]] {
-                target_.promise_values();
-            } else {
-                taken = target_.pop();
-            }
+            taken = target_.pop();
             target_.end_if_drained();
         }
-        if (is_cancelled) [[unlikely]] {
-            throw_canceled();
-        }
         return taken;
+    }
+
+    [[nodiscard]] bool await_failed() const noexcept { return was_stopped(); }
+
+    [[nodiscard]] detail::failure await_failure() noexcept {
+        if (was_promised_) {
+            --target_.promised_values_;
+            target_.promise_values();
+            target_.end_if_drained();
+        }
+        return cancellation();
     }
 
 private:

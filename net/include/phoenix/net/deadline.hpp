@@ -24,6 +24,14 @@
 
 namespace phoenix::net {
 
+namespace detail {
+
+/// Returns errc::timed_out if the deadline has caused `error`, or else `error`.
+[[nodiscard]] std::exception_ptr failure_at_deadline(std::exception_ptr error, bool expired,
+                                                     const strand& waiting) noexcept;
+
+} // namespace detail
+
 template <class T>
 class [[nodiscard]] deadline_awaiter : private detail::completion, private waitable, private timer {
 public:
@@ -52,10 +60,16 @@ public:
     }
 
     T await_resume() {
-        if (expired_ && !waiting_->stop_requested() && loop::is_cancellation(branch_->result().error())) {
-            throw_error(errc::timed_out, "the deadline passed");
+        if (await_failed()) [[unlikely]] {
+            std::rethrow_exception(await_failure());
         }
         return branch_->result().take();
+    }
+
+    [[nodiscard]] bool await_failed() noexcept { return !branch_->result().has_value(); }
+
+    [[nodiscard]] std::exception_ptr await_failure() noexcept {
+        return detail::failure_at_deadline(branch_->result().error(), expired_, *waiting_);
     }
 
 private:

@@ -30,6 +30,10 @@ public:
 
         void await_resume() const { throw_if_canceled(); }
 
+        [[nodiscard]] bool await_failed() const noexcept { return was_canceled(); }
+
+        [[nodiscard]] detail::failure await_failure() const noexcept { return cancellation(); }
+
     private:
         event& target_;
     };

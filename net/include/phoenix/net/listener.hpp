@@ -115,6 +115,8 @@ public:
     explicit accept_awaiter(detail::listener_core* core) noexcept : arrival_awaiter(core) {}
 
     [[nodiscard]] stream await_resume();
+
+    [[nodiscard]] detail::failure await_failure() const noexcept { return take_failure("accept"); }
 };
 
 inline listener::accept_awaiter listener::accept() noexcept {

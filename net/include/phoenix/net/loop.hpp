@@ -442,6 +442,9 @@ public:
 
     [[nodiscard]] static bool is_cancellation(const std::exception_ptr& error) noexcept;
 
+    /// The exceptions that detail::to_exception() has made for this loop's tasks.
+    [[nodiscard]] std::vector<detail::failure>& known_failures() noexcept { return known_failures_; }
+
     /// A shared pointer to a pointer to this loop. The loop's destructor sets the inner pointer to null.
     [[nodiscard]] const std::shared_ptr<const loop*>& lifeline() const noexcept { return lifeline_; }
 
@@ -516,6 +519,8 @@ private:
     std::atomic<bool> stop_requested_{false};
     const std::shared_ptr<detail::remote_queue> remote_ready_;
     detail::post_queue posts_;
+
+    std::vector<detail::failure> known_failures_;
 };
 
 class this_loop_awaiter {

@@ -121,6 +121,10 @@ public:
 
     void await_resume();
 
+    [[nodiscard]] bool await_failed() const noexcept { return throws_ && target_.failure_ != nullptr; }
+
+    [[nodiscard]] std::exception_ptr await_failure() noexcept { return target_.take_failure(); }
+
 private:
     friend class scope;
 

@@ -62,6 +62,10 @@ public:
             return permit(target_);
         }
 
+        [[nodiscard]] bool await_failed() const noexcept { return was_canceled(); }
+
+        [[nodiscard]] detail::failure await_failure() const noexcept { return cancellation(); }
+
     private:
         semaphore& target_;
     };

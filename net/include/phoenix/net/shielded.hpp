@@ -45,6 +45,10 @@ public:
 
     T await_resume() { return branch_->result().take(); }
 
+    [[nodiscard]] bool await_failed() noexcept { return !branch_->result().has_value(); }
+
+    [[nodiscard]] std::exception_ptr await_failure() noexcept { return branch_->result().error(); }
+
 private:
     static void ended(detail::completion& self) noexcept {
         auto& here = static_cast<shielded_awaiter&>(self);

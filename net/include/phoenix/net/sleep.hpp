@@ -6,6 +6,7 @@
 // A sleep of zero length, or until a time in the past, acts like yield(). A cancelled wait throws errc::canceled.
 #pragma once
 
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
@@ -33,15 +34,20 @@ public:
 
     void await_resume() const {
         if (canceled_) [[unlikely]] {
-            throw_error(errc::canceled, "the sleep was cancelled");
+            throw_canceled();
         }
     }
+
+    [[nodiscard]] bool await_failed() const noexcept { return canceled_; }
+
+    [[nodiscard]] static detail::failure await_failure() noexcept;
 
 private:
     sleep_awaiter(monotonic_time until, nanoseconds duration) noexcept
         : timer(&fire), waitable(&stop), runnable(&resume), until_(until), duration_(duration) {}
 
     bool suspend();
+    [[noreturn]] static void throw_canceled();
     static void fire(timer& self) noexcept;
     static void stop(waitable& self) noexcept;
     static void resume(runnable& self) noexcept;

@@ -167,6 +167,8 @@ public:
     explicit read_some_awaiter(detail::stream_receiver* from) noexcept : arrival_awaiter(from) {}
 
     [[nodiscard]] std::span<const std::byte> await_resume() { return finish("read").take(); }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept { return take_failure("read"); }
 };
 
 class stream::read_awaiter : public detail::arrival_awaiter<detail::stream_receiver> {
@@ -177,6 +179,12 @@ public:
     [[nodiscard]] bool await_ready() const noexcept { return out_.empty() || arrival_awaiter::await_ready(); }
 
     [[nodiscard]] std::size_t await_resume() { return out_.empty() ? 0 : finish("read").take_into(out_); }
+
+    [[nodiscard]] bool await_failed() const noexcept {
+        return !out_.empty() && arrival_awaiter::await_failed();
+    }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept { return take_failure("read"); }
 
 private:
     std::span<std::byte> out_;
@@ -203,11 +211,16 @@ public:
         }
     }
 
+    [[nodiscard]] bool await_failed() const noexcept { return waiting_ && waiting_->error_; }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept { return {waiting_->error_, "write"}; }
+
 private:
     class writer : public detail::direct_write {
     public:
         using direct_write::begin;
         using direct_write::direct_write;
+        using direct_write::error_;
         using direct_write::throw_if_failed;
     };
 
@@ -248,6 +261,12 @@ public:
         if (error_) [[unlikely]] {
             throw_error(error_, "flush");
         }
+    }
+
+    [[nodiscard]] bool await_failed() const noexcept { return was_canceled() || error_; }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept {
+        return was_canceled() ? cancellation() : detail::failure(error_, "flush");
     }
 };
 

@@ -42,6 +42,22 @@ inline constexpr bool is_task = false;
 template <class T>
 inline constexpr bool is_task<task<T>> = true;
 
+/// The type that loop::dump_tasks() shows for an awaitable. Adaptors such as as_result() show what they wrap.
+template <class T>
+struct unwrapped {
+    using type = T;
+};
+
+class failure;
+
+/// Returns the exception that `reason` stands for, without throwing it (failure.hpp).
+[[nodiscard]] std::exception_ptr to_exception(const failure& reason, const strand& failed) noexcept;
+
+/// The operand of co_return in a task whose outcome is already set.
+struct outcome_is_set {
+    explicit outcome_is_set() = default;
+};
+
 /// A callback that runs when a task ends. Used for tasks that no coroutine awaits, such as the children of a scope.
 class completion {
 public:
@@ -101,7 +117,7 @@ public:
     [[nodiscard, gnu::always_inline]] decltype(auto) await_transform(T&& work, int line = __builtin_LINE()) {
         record_.line = line;
         if constexpr (!is_task<T>) {
-            record_.awaited = signature_with<std::remove_cvref_t<T>>();
+            record_.awaited = signature_with<typename unwrapped<std::remove_cvref_t<T>>::type>();
         }
         if constexpr (foreign_awaitable<T>) {
             return foreign_awaiter<T>(std::forward<T>(work));
@@ -225,6 +241,12 @@ public:
         }
     }
 
+    void return_value(failure&& reason) noexcept {
+        outcome_.set_error(to_exception(reason, current_strand()));
+    }
+
+    void return_value(outcome_is_set) noexcept {}
+
     void unhandled_exception() noexcept { outcome_.set_error(std::current_exception()); }
 
     [[nodiscard]] outcome<T>& result() noexcept { return outcome_; }
@@ -287,6 +309,12 @@ public:
         }
 
         T await_resume() { return child_.promise().result().take(); }
+
+        [[nodiscard]] bool await_failed() const noexcept { return !child_.promise().result().has_value(); }
+
+        [[nodiscard]] std::exception_ptr await_failure() const noexcept {
+            return child_.promise().result().error();
+        }
 
     private:
         std::coroutine_handle<promise_type> child_;

@@ -97,6 +97,10 @@ public:
     explicit receive_awaiter(detail::udp_core* core) noexcept : arrival_awaiter(core) {}
 
     [[nodiscard]] datagram await_resume() { return finish("receive a datagram").take(1).front(); }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept {
+        return take_failure("receive a datagram");
+    }
 };
 
 class udp_socket::receive_many_awaiter : public detail::arrival_awaiter<detail::udp_core> {
@@ -106,6 +110,8 @@ public:
     [[nodiscard]] std::span<const datagram> await_resume() {
         return finish("receive datagrams").take(datagram_batch);
     }
+
+    [[nodiscard]] detail::failure await_failure() const noexcept { return take_failure("receive datagrams"); }
 };
 
 inline udp_socket::receive_awaiter udp_socket::receive() noexcept {

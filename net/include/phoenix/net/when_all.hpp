@@ -34,12 +34,6 @@ stored<T> take_stored(outcome<T>& result) {
     }
 }
 
-inline void rethrow_failure(const gathering& all) {
-    if (all.failure() != nullptr) {
-        std::rethrow_exception(all.failure());
-    }
-}
-
 /// A movable owner of a gathered_task, needed because a gathered_task cannot be moved.
 template <class T>
 class gathered_slot {
@@ -65,7 +59,9 @@ task<std::tuple<detail::stored<Values>...>> when_all(task<Values>... works) {
     detail::gathering all(detail::gathering::goal::all);
     std::apply([&all](auto&... each) { (all.add(each.member()), ...); }, members);
     co_await all;
-    detail::rethrow_failure(all);
+    if (all.has_failed()) [[unlikely]] {
+        co_return all.take_failure();
+    }
     co_return std::apply(
         [](auto&... each) {
             return std::tuple<detail::stored<Values>...>(detail::take_stored(each.member().result())...);
@@ -90,7 +86,9 @@ task<std::vector<detail::stored<T>>> when_all(std::vector<task<T>> works) {
         all.add(members.emplace_back(std::move(work), here).member());
     }
     co_await all;
-    detail::rethrow_failure(all);
+    if (all.has_failed()) [[unlikely]] {
+        co_return all.take_failure();
+    }
     std::vector<detail::stored<T>> results;
     results.reserve(members.size());
     for (auto& each : members) {

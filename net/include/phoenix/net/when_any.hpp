@@ -50,7 +50,9 @@ task<std::variant<detail::stored<Values>...>> when_any(task<Values>... works) {
     detail::gathering any(detail::gathering::goal::any);
     std::apply([&any](auto&... each) { (any.add(each.member()), ...); }, members);
     co_await any;
-    detail::rethrow_failure(any);
+    if (any.has_failed()) [[unlikely]] {
+        co_return any.take_failure();
+    }
     co_return detail::take_winner<result_type>(members, any.winner());
 }
 
@@ -73,7 +75,9 @@ task<std::pair<std::size_t, detail::stored<T>>> when_any(std::vector<task<T>> wo
         any.add(members.emplace_back(std::move(work), here).member());
     }
     co_await any;
-    detail::rethrow_failure(any);
+    if (any.has_failed()) [[unlikely]] {
+        co_return any.take_failure();
+    }
     const std::size_t winner = any.winner();
     co_return std::pair<std::size_t, detail::stored<T>>(
         winner, detail::take_stored(members[winner].member().result()));

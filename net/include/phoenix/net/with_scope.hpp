@@ -1,6 +1,7 @@
 // Runs a coroutine, and gives it a scope in which to spawn child tasks. See scope.hpp.
 #pragma once
 
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/detail/branch.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
@@ -36,18 +37,18 @@ task<T> run_with_scope(Start start) {
     children.set_body(&running.own_strand());
     co_await running;
     children.set_body(nullptr);
-    const std::exception_ptr child_failed_first = children.take_failure();
+    std::exception_ptr first_failure = children.take_failure();
     children.cancel();
     co_await children.drain();
-    if (child_failed_first) {
-        std::rethrow_exception(child_failed_first);
+    if (!first_failure) {
+        first_failure = running.result().has_value() ? children.take_failure() : running.result().error();
     }
-    if (running.result().has_value()) {
-        if (const std::exception_ptr failed_late = children.take_failure()) {
-            std::rethrow_exception(failed_late);
+    if (first_failure) [[unlikely]] {
+        if constexpr (std::is_void_v<T>) {
+            co_return co_await fail_with(failure(std::move(first_failure)));
+        } else {
+            co_return failure(std::move(first_failure));
         }
-    } else {
-        static_cast<void>(children.take_failure());
     }
     co_return running.result().take();
 }

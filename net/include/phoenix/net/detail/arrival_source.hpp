@@ -138,7 +138,7 @@ private:
     static void resume(runnable& self) noexcept;
 };
 
-/// Base of the read and accept awaiters, which add await_resume().
+/// Base of the read and accept awaiters, which add await_resume() and await_failure().
 template <class Source>
 class arrival_awaiter : private arrival_waiter {
 public:
@@ -151,6 +151,8 @@ public:
         return begin(awaiting.promise().current_strand(), awaiting);
     }
 
+    [[nodiscard]] bool await_failed() const noexcept { return error_ || source().has_failed(); }
+
 protected:
     explicit arrival_awaiter(Source* source) noexcept : arrival_waiter(source) {}
 
@@ -160,6 +162,11 @@ protected:
     [[nodiscard]] Source& finish(const char* what) const {
         throw_if_failed(what);
         return source();
+    }
+
+    /// Returns the failure of the wait, or else that of the source.
+    [[nodiscard]] failure take_failure(const char* what) const noexcept {
+        return error_ ? failure(error_, what) : source().take_failure();
     }
 
 private:

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/detail/branch.hpp>
+#include <phoenix/net/detail/failure.hpp>
 
 #include <coroutine>
 #include <cstddef>
@@ -74,8 +75,11 @@ public:
     /// The index of the member that decided the result.
     [[nodiscard]] std::size_t winner() const noexcept { return winner_; }
 
-    /// The exception of that member, or null.
-    [[nodiscard]] std::exception_ptr failure() const noexcept { return failure_; }
+    /// True if that member has failed.
+    [[nodiscard]] bool has_failed() const noexcept { return failure_ != nullptr; }
+
+    /// Precondition: has_failed().
+    [[nodiscard]] failure take_failure() noexcept;
 
 private:
     friend class gathered;

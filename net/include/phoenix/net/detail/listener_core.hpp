@@ -30,6 +30,12 @@ public:
     /// Returns the next connection, or throws the error of accept. Precondition: is_ready().
     [[nodiscard]] handle& take();
 
+    /// True if take() would throw. Precondition: is_ready().
+    [[nodiscard]] bool has_failed() const noexcept { return accepted_ == nullptr; }
+
+    /// Like take(), but returns the error. Precondition: has_failed().
+    [[nodiscard]] failure take_failure() noexcept;
+
 private:
     ~listener_core() override = default;
 

@@ -1,6 +1,7 @@
 // Base class of the read, write and accept awaiters. It holds the coroutine that waits for a socket, and resumes it.
 #pragma once
 
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/detail/strand.hpp>
 #include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>

@@ -34,6 +34,14 @@ public:
     /// is_ready().
     [[nodiscard]] std::span<const std::byte> take();
 
+    /// True if take() would throw.
+    [[nodiscard]] bool has_failed() const noexcept {
+        return end_ == end_kind::failed && unread_.empty() && first_ == nullptr && own_received_ == 0;
+    }
+
+    /// Like take(), but returns the error. Precondition: has_failed().
+    [[nodiscard]] failure take_failure() noexcept;
+
     /// Like take(), but copies at most `out.size()` bytes and keeps the rest.
     [[nodiscard]] std::size_t take_into(std::span<std::byte> out);
 

@@ -28,6 +28,12 @@ public:
     /// Returns 1 to `most` datagrams, or throws the error of the receive. Precondition: is_ready().
     [[nodiscard]] std::span<const datagram> take(std::size_t most);
 
+    /// True if take() would throw. Precondition: is_ready().
+    [[nodiscard]] bool has_failed() const noexcept { return unread_.empty(); }
+
+    /// Like take(), but returns the error. Precondition: has_failed().
+    [[nodiscard]] failure take_failure() noexcept;
+
 private:
     ~udp_core() override = default;
 

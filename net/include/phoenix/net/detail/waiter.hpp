@@ -1,6 +1,7 @@
 // A coroutine that waits in a first-in first-out list, such as that of an event or a semaphore.
 #pragma once
 
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/detail/strand.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
@@ -35,7 +36,9 @@ protected:
         return canceled_;
     }
 
-    /// Throws if the wait ended because the strand was stopped. Does not throw if the waiter was woken before the stop.
+    /// True if the wait ended because the strand was stopped. False if the waiter was woken before the stop.
+    [[nodiscard]] bool was_canceled() const noexcept { return canceled_; }
+
     void throw_if_canceled() const {
         if (canceled_) [[unlikely]] {
             throw_canceled();
@@ -45,7 +48,9 @@ protected:
     /// True if the strand was stopped, before or after the wake-up. A channel then throws and transfers no value.
     [[nodiscard]] bool was_stopped() const noexcept { return canceled_ || strand_->stop_requested(); }
 
-    [[noreturn]] static void throw_canceled() { throw_error(errc::canceled, "the wait was cancelled"); }
+    [[nodiscard]] static failure cancellation() noexcept;
+
+    [[noreturn]] static void throw_canceled();
 
 private:
     friend class waiter_list;

@@ -3,6 +3,7 @@
 
 #include <phoenix/net/detail/asio/frame_allocator.hpp>
 #include <phoenix/net/detail/branch.hpp>
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/detail/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
@@ -215,9 +216,8 @@ public:
     }
 
     auto await_resume() {
-        if (!results_) {
-            throw_error(errc::canceled, waiting_ ? "an Asio operation dropped its handler"
-                                                 : "an Asio operation was not started");
+        if (await_failed()) {
+            await_failure().raise();
         }
         try {
             return unpack(std::move(*results_));
@@ -230,8 +230,33 @@ public:
         }
     }
 
+    /// An exception of an Asio coroutine does not count: await_resume() throws it again.
+    [[nodiscard]] bool await_failed() const noexcept { return !results_ || reported_error(); }
+
+    [[nodiscard]] failure await_failure() const noexcept {
+        if (results_) {
+            return {reported_error(), "an Asio operation"};
+        }
+        return {errc::canceled,
+                waiting_ ? "an Asio operation dropped its handler" : "an Asio operation was not started"};
+    }
+
 private:
     using result_tuple = std::tuple<std::decay_t<Results>...>;
+
+    template <class T>
+    static constexpr bool is_error_code =
+        std::is_same_v<T, std::error_code> || std::is_same_v<T, typename traits::error_code>;
+
+    /// Returns the error code with which the results begin, if any.
+    [[nodiscard]] std::error_code reported_error() const noexcept {
+        if constexpr (is_error_code<std::tuple_element_t<0, std::tuple<std::decay_t<Results>..., void>>>) {
+            if (std::get<0>(*results_)) {
+                return translate(std::get<0>(*results_));
+            }
+        }
+        return {};
+    }
 
     /// The state that other threads share. It belongs to the handler, so it does not outlive the executor's context.
     struct operation {
@@ -317,11 +342,8 @@ private:
     }
 
     template <class Error, class... Values>
-        requires std::is_same_v<Error, std::error_code> || std::is_same_v<Error, typename traits::error_code>
-    static auto give(Error error, Values... values) {
-        if (error) {
-            throw_error(translate(error), "an Asio operation");
-        }
+        requires is_error_code<Error>
+    static auto give(Error /*success*/, Values... values) {
         return give_values(std::move(values)...);
     }
 
