@@ -1,6 +1,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include <phoenix/net/cpu_set.hpp>
+#include <phoenix/net/detail/exception_in.hpp>
 #include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/detail/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
@@ -440,7 +441,7 @@ void loop::give_write_block(std::byte* block) noexcept {
 }
 
 bool loop::is_cancellation(const std::exception_ptr& error) noexcept {
-    const std::system_error* const found = detail::system_error_in(error);
+    const auto* const found = detail::exception_in<std::system_error>(error);
     return found != nullptr && is_canceled(found->code());
 }
 

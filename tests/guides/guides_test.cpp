@@ -6,8 +6,10 @@
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/resettable.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/offload.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
@@ -689,6 +691,21 @@ net::task<std::size_t> ask_through(net::loop& other) {
     co_return answer.size();
 }
 
+net::task<bool> is_alive(net::stream& peer) {
+    const auto data = co_await net::as_result(net::with_deadline(peer.read_some(), 10ms));
+    if (data.error() == net::errc::timed_out || data.error() == std::errc::connection_reset) {
+        co_return false;
+    }
+    co_return !data.value().empty(); // throws any other error, such as errc::canceled
+}
+
+net::task<bool> probe_a_silent_peer() {
+    net::loop& here = co_await net::this_loop();
+    const net::listener door(here, net::endpoint::loopback_v4(0));
+    net::stream client = co_await net::connect(door.local_endpoint());
+    co_return co_await is_alive(client);
+}
+
 net::task<> until_stopped() {
     co_await net::sleep_for(std::chrono::hours(1));
 }
@@ -701,6 +718,10 @@ BOOST_AUTO_TEST_CASE(datagrams_are_echoed) {
     const auto first =
         loop.run(net::when_any(ask_for_an_echo(socket.local_endpoint()), echo_datagrams(socket)));
     BOOST_TEST(std::get<0>(first) == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_timeout_is_a_value) {
+    BOOST_TEST(!net::loop().run(probe_a_silent_peer()));
 }
 
 BOOST_AUTO_TEST_CASE(a_connection_moves_to_another_loop) {

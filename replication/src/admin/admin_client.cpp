@@ -1,6 +1,7 @@
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/detail/admin_commands.hpp>
@@ -160,7 +161,10 @@ net::task<> admin_client::keep_alive() {
     // Nobody answers the node's pings while the output is written, and the node closes a silent link.
     const net::nanoseconds pause = std::chrono::milliseconds(500);
     for (;;) {
-        co_await net::sleep_for(pause);
+        const auto slept = co_await net::as_result(net::sleep_for(pause));
+        if (!slept) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(slept));
+        }
         static_cast<void>(connection_->frames->try_write(codec::encode(codec::ping{0})));
     }
 }

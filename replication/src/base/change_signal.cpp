@@ -1,10 +1,19 @@
 #include "base/change_signal.hpp"
 
+#include <phoenix/net/result.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "base/cancellation_check.hpp"
 
 namespace phoenix::replication {
+
+net::task<bool> change_signal::wait_until(net::monotonic_time deadline) {
+    const auto changed = co_await net::as_result(net::with_deadline(changed_.wait(), deadline));
+    if (!changed && changed.error() != net::errc::timed_out) {
+        co_return net::detail::failure_of(changed);
+    }
+    co_return changed.has_value();
+}
 
 net::task<bool> change_signal::until(condition holds, net::monotonic_time deadline) {
     net::loop& loop = co_await net::this_loop();

@@ -19,17 +19,7 @@ public:
     using condition = std::function<bool()>;
 
     /// Waits for the next notify(). Returns false if `deadline` comes first.
-    [[nodiscard]] net::task<bool> wait_until(net::monotonic_time deadline) {
-        try {
-            co_await net::with_deadline(changed_.wait(), deadline);
-        } catch (const std::system_error& e) {
-            if (e.code() != net::errc::timed_out) {
-                throw;
-            }
-            co_return false;
-        }
-        co_return true;
-    }
+    [[nodiscard]] net::task<bool> wait_until(net::monotonic_time deadline);
 
     /// Waits until a condition holds. Returns false if `deadline` comes first. The wait costs each notify() only a call
     /// of `holds`.

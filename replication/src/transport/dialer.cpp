@@ -2,6 +2,7 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include "base/pacing.hpp"
@@ -154,15 +155,11 @@ net::task<> dialer::while_linked(net::nanoseconds recheck) {
 }
 
 net::task<bool> dialer::until_missing(net::nanoseconds timeout) {
-    try {
-        co_await net::with_deadline(sessions_.until_missing(peer_), timeout);
-        co_return true;
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
+    const auto missing = co_await net::as_result(net::with_deadline(sessions_.until_missing(peer_), timeout));
+    if (!missing && missing.error() != net::errc::timed_out) {
+        co_return net::detail::failure_of(missing);
     }
-    co_return false;
+    co_return missing.has_value();
 }
 
 target_status dialer::status() const {

@@ -50,8 +50,7 @@ void handshake_options::validate(const char* owner) const {
 }
 
 handshake::handshake(side which, const handshake_options& options, const moment& at,
-                     std::function<std::uint64_t(node_id)> highest_incarnation_of,
-                     std::function<void(const crdt::replica_id&)> admit)
+                     std::function<std::uint64_t(node_id)> highest_incarnation_of, admission admit)
     : side_(which), options_(options), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
       admit_(std::move(admit)), secret_(at.secret) {
     options_.validate();
@@ -67,8 +66,16 @@ handshake::handshake(side which, const handshake_options& options, const moment&
 }
 
 std::vector<codec::frame> handshake::receive(const codec::frame& frame) {
+    reaction answers = react(frame);
+    if (const auto* const refusal = std::get_if<handshake_refused>(&answers)) {
+        throw *refusal;
+    }
+    return std::get<0>(std::move(answers));
+}
+
+handshake::reaction handshake::react(const codec::frame& frame) {
     PHOENIX_ASSERT(!is_complete(), "a complete handshake receives no more frames", frame.kind());
-    std::vector<codec::frame> answers = answer(frame);
+    reaction answers = answer(frame);
     check_invariants();
     return answers;
 }
@@ -82,14 +89,14 @@ void handshake::check_invariants() const {
                    "an acceptor proves itself only to a peer that has done so", side_, expected_);
 }
 
-std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
+handshake::reaction handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
         auto bye = codec::decode<codec::bye>(frame.payload(), options_.handshake_limits());
         if (!is_authenticated() || peer_.is_admin_client()) {
             // An unauthenticated peer or an admin client could invent an incarnation, so the value is ignored.
             bye.highest_incarnation = 0;
         }
-        throw handshake_refused(bye);
+        return handshake_refused(bye);
     }
     if (frame.kind() == codec::frame_kind::hello && expected_ == expected::hello) {
         return take_hello(frame);
@@ -106,7 +113,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
                                         codec::to_string(frame.kind())));
 }
 
-std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
+handshake::reaction handshake::take_hello(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.handshake_limits());
     peer_.replica = {node_id(theirs.node), theirs.incarnation};
     check_certificate(theirs);
@@ -135,7 +142,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
         throw handshake_refused(close_reason::wrong_proof, "both sides sent the same nonce");
     }
     if (theirs.node == options_.self.node) {
-        throw handshake_refused(
+        return handshake_refused(
             close_reason::own_node,
             fmt::format("node {} found a peer with its own id: give each node an id of its own",
                         options_.self.node),
@@ -150,10 +157,10 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     their_time_us_ = theirs.wall_us;
     expected_ = expected::proof;
     if (side_ == side::acceptor) {
-        return {};
+        return std::vector<codec::frame>();
     }
     has_proved_ = true;
-    return {proof_of(side::dialer)};
+    return std::vector<codec::frame>{proof_of(side::dialer)};
 }
 
 std::string handshake::describe(node_id node) {
@@ -163,7 +170,7 @@ std::string handshake::describe(node_id node) {
     return node == codec::admin_node ? "the admin client" : fmt::format("node {}", node);
 }
 
-std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
+handshake::reaction handshake::take_proof(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::proof>(frame.payload(), options_.frames);
     if (!accept_mac(theirs.mac)) {
         throw handshake_refused(
@@ -181,8 +188,8 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
                                             peer_.replica.node, highest, peer_.replica.incarnation),
                                 highest);
     }
-    if (admit_) {
-        admit_(peer_.replica);
+    if (std::optional<handshake_refused> refusal = admit_ ? admit_(peer_.replica) : std::nullopt) {
+        return std::move(*refusal);
     }
     if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);

@@ -36,6 +36,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication {
@@ -108,6 +109,12 @@ class handshake {
 public:
     enum class side : std::uint8_t { dialer, acceptor };
 
+    /// A check of an authenticated peer. Returns the reason to refuse the peer, if there is one.
+    using admission = std::function<std::optional<handshake_refused>(const crdt::replica_id& peer)>;
+
+    /// The answers to a frame, or the refusal that ends the handshake.
+    using reaction = std::variant<std::vector<codec::frame>, handshake_refused>;
+
     /// Values that are chosen anew for each connection.
     struct moment {
         /// The cluster time, in microseconds since 1970; 0 while the node is loading.
@@ -125,18 +132,20 @@ public:
         std::function<std::vector<codec::data_format>()> formats = {};
     };
 
-    /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
-    /// refuse an authenticated peer by throwing handshake_refused. `options` and everything that the two
-    /// functions refer to must outlive the handshake. Throws errc::invalid_options.
+    /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `options` and everything
+    /// that the two functions refer to must outlive the handshake. Throws errc::invalid_options.
     handshake(side which, const handshake_options& options, const moment& at,
-              std::function<std::uint64_t(node_id)> highest_incarnation_of,
-              std::function<void(const crdt::replica_id&)> admit = {});
+              std::function<std::uint64_t(node_id)> highest_incarnation_of, admission admit = {});
 
     [[nodiscard]] const codec::frame& hello() const noexcept { return hello_; }
 
     /// Takes the peer's next frame and returns the answers. Throws handshake_refused, or std::system_error
     /// with a codec error for a malformed payload. Must not be called after an exception or after completion.
     [[nodiscard]] std::vector<codec::frame> receive(const codec::frame& frame);
+
+    /// Like receive(), but returns the refusals that are routine instead of throwing them: a `bye`, this node's own id,
+    /// and the verdict of `admit`. A healthy node meets these whenever it checks where its peers' addresses lead.
+    [[nodiscard]] reaction react(const codec::frame& frame);
 
     /// Returns the frames that tell the peer why receive() refused it. If the peer is authenticated but has not got
     /// this side's proof yet, the proof comes first, so that the peer can trust the reason.
@@ -178,9 +187,9 @@ private:
     [[nodiscard]] static std::string describe(node_id node);
 
     void check_invariants() const;
-    [[nodiscard]] std::vector<codec::frame> answer(const codec::frame& frame);
-    [[nodiscard]] std::vector<codec::frame> take_hello(const codec::frame& frame);
-    [[nodiscard]] std::vector<codec::frame> take_proof(const codec::frame& frame);
+    [[nodiscard]] reaction answer(const codec::frame& frame);
+    [[nodiscard]] reaction take_hello(const codec::frame& frame);
+    [[nodiscard]] reaction take_proof(const codec::frame& frame);
     [[nodiscard]] std::vector<codec::frame> take_welcome(const codec::frame& frame);
     /// These throw handshake_refused.
     void check_certificate(const codec::hello& theirs) const;
@@ -201,7 +210,7 @@ private:
     const handshake_options& options_;
     moment at_;
     std::function<std::uint64_t(node_id)> highest_incarnation_of_;
-    std::function<void(const crdt::replica_id&)> admit_;
+    admission admit_;
     /// True if this side's proof has been returned for sending.
     bool has_proved_ = false;
     expected expected_ = expected::hello;

@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <system_error>
 #include <utility>
+#include <variant>
 #include <vector>
 
 namespace phoenix::replication {
@@ -90,6 +91,8 @@ struct handshaker::attempt {
     std::optional<handshake> state;
     /// The incarnation in this side's hello.
     std::uint64_t incarnation = 0;
+    /// The routine refusal that has ended the handshake (handshake::react), or null.
+    std::exception_ptr refusal;
     bool is_in_tls = false;
     bool follows_proof = false;
 };
@@ -103,7 +106,10 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
     }
     try {
         co_await shake_hands(with);
-        met.welcomed = with.state->peer();
+        met.failure = with.refusal;
+        if (!met.failure) {
+            met.welcomed = with.state->peer();
+        }
     } catch (...) {
         met.failure = as_refusal(std::current_exception(), with.is_in_tls);
     }
@@ -216,11 +222,15 @@ net::task<> handshaker::exchange_frames(attempt& with) {
             net::throw_error(net::errc::end_of_stream, "the peer closed the connection during the handshake");
         }
         frames.record_received(*received);
-        const std::vector<codec::frame> answers = state.receive(received->share());
+        const handshake::reaction answers = state.react(received->share());
+        if (const auto* const refusal = std::get_if<handshake_refused>(&answers)) {
+            with.refusal = std::make_exception_ptr(*refusal);
+            co_return;
+        }
         if (state.is_authenticated()) {
             frames.set_limits(state.is_complete() ? state.peer().frames : who_.handshake_limits());
         }
-        for (const codec::frame& each : answers) {
+        for (const codec::frame& each : std::get<0>(answers)) {
             with.prepare(each);
             co_await frames.write(each);
         }

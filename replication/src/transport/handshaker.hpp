@@ -80,8 +80,7 @@ struct greeting {
 
 class handshaker {
 public:
-    /// A check of an authenticated peer. Throws handshake_refused to refuse the peer.
-    using admission = std::function<void(const crdt::replica_id& peer)>;
+    using admission = handshake::admission;
 
     /// All arguments must outlive the handshaker. If `who.self` changes, handshakes in progress fail. `credentials`
     /// is null if TLS is off, and must also outlive the connections.

@@ -51,7 +51,7 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     frame_stream frames(std::move(connection), state_.who.frames);
     frames.set_recorder(state_.recorder, address);
     const handshaker::admission admit = [this](const crdt::replica_id& peer) {
-        state_.sessions.check(peer, handshake::side::acceptor);
+        return state_.sessions.check(peer, handshake::side::acceptor);
     };
     greeting met = co_await handshaker_.greet(frames, handshake::side::acceptor, 0, admit);
     if (met.welcomed) {

@@ -71,9 +71,11 @@ std::optional<handshake_refused> session_host::start(frame_stream frames, const 
 
 std::optional<handshake_refused> session_host::admit(session& added) {
     const crdt::replica_id& peer = added.peer().replica;
+    // The handshake made the same check, but another connection may have become a session since.
+    if (std::optional<handshake_refused> refusal = state_.sessions.check(peer, added.side())) {
+        return refusal;
+    }
     try {
-        // The handshake made the same check, but another connection may have become a session since.
-        state_.sessions.check(peer, added.side());
         if (session* const present = state_.sessions.find(peer)) {
             close(*present, close_reason::replaced,
                   "a later connection between the same nodes replaces this one");

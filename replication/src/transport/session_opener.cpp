@@ -46,16 +46,17 @@ public:
         }
     }
 
-    /// Throws handshake_refused if another connection has claimed the process.
-    void take(const crdt::replica_id& process) {
+    /// Returns a refusal if another connection has claimed the process.
+    [[nodiscard]] std::optional<handshake_refused> take(const crdt::replica_id& process) {
         PHOENIX_ASSERT(!process_, "a connection claims one process", process.node, process.incarnation);
         if (!owner_.claimed_.insert(process).second) {
-            throw handshake_refused(
+            return handshake_refused(
                 close_reason::replaced,
                 fmt::format("node {} is opening a session with node {} on another connection",
                             owner_.state_.who.self.node, process.node));
         }
         process_ = process;
+        return std::nullopt;
     }
 
 private:
@@ -99,8 +100,8 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, net::na
 net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint where, std::size_t secret) {
     claim own(*this);
     const handshaker::admission admit = [this, &own](const crdt::replica_id& peer) {
-        state_.sessions.check(peer, handshake::side::dialer);
-        own.take(peer);
+        std::optional<handshake_refused> refusal = state_.sessions.check(peer, handshake::side::dialer);
+        return refusal ? refusal : own.take(peer);
     };
     greeting met = co_await handshaker_.greet(frames, handshake::side::dialer, secret, admit);
     if (met.welcomed) {

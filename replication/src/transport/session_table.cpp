@@ -1,6 +1,7 @@
 #include "transport/session_table.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/result.hpp>
 
 #include "transport/session.hpp"
 
@@ -51,36 +52,39 @@ std::vector<session*> session_table::all() const {
     return {found.begin(), found.end()};
 }
 
-void session_table::check(const crdt::replica_id& peer, handshake::side side) const {
+std::optional<handshake_refused> session_table::check(const crdt::replica_id& peer,
+                                                      handshake::side side) const {
     if (is_cut(peer.node)) {
-        throw handshake_refused(close_reason::cut,
-                                fmt::format("node {} was told to have no link to node {}", self_, peer.node));
+        return handshake_refused(
+            close_reason::cut, fmt::format("node {} was told to have no link to node {}", self_, peer.node));
     }
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
         count(node_id(codec::admin_node)) >= admin_clients_max) {
-        throw handshake_refused(close_reason::too_many_admin_clients,
-                                fmt::format("node {} already serves {} admin clients: try again later", self_,
-                                            admin_clients_max));
+        return handshake_refused(close_reason::too_many_admin_clients,
+                                 fmt::format("node {} already serves {} admin clients: try again later",
+                                             self_, admin_clients_max));
     }
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
-        throw handshake_refused(close_reason::too_many_admin_clients,
-                                fmt::format("node {} already serves {} clients: use another member, or raise "
-                                            "node_options::clients.clients_max",
-                                            self_, clients_max_));
+        return handshake_refused(
+            close_reason::too_many_admin_clients,
+            fmt::format("node {} already serves {} clients: use another member, or raise "
+                        "node_options::clients.clients_max",
+                        self_, clients_max_));
     }
     if (present == nullptr) {
-        return;
+        return std::nullopt;
     }
     if (side == handshake::side::dialer && present->side() == handshake::side::dialer) {
-        throw handshake_refused(close_reason::replaced,
-                                fmt::format("node {} already has a session with node {}", self_, peer.node));
+        return handshake_refused(close_reason::replaced,
+                                 fmt::format("node {} already has a session with node {}", self_, peer.node));
     }
     if (is_dialled_by_lower(present->side(), self_, peer.node) &&
         !is_dialled_by_lower(side, self_, peer.node)) {
-        throw handshake_refused(close_reason::replaced,
-                                "the nodes keep the session that was dialled by the node with the lower id");
+        return handshake_refused(close_reason::replaced,
+                                 "the nodes keep the session that was dialled by the node with the lower id");
     }
+    return std::nullopt;
 }
 
 void session_table::insert(session& added) {
@@ -191,7 +195,10 @@ net::task<> session_table::while_only_route(crdt::replica_id peer, std::string a
 
 net::task<> session_table::until_missing(crdt::replica_id peer) {
     while (find(peer) != nullptr || is_cut(peer.node)) {
-        co_await nodes_[peer.node].changed.wait();
+        const auto woken = co_await net::as_result(nodes_[peer.node].changed.wait());
+        if (!woken) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(woken));
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 // The sessions of a node, at most one per remote process, and the rules for a second connection to a process.
 //
 //   session_table sessions(self, clients_max);
-//   sessions.check(peer, side);                     // throws if a connection to `peer` must not become a session
+//   if (sessions.check(peer, side)) { ... }         // a connection to `peer` must not become a session
 //   sessions.insert(opened);
 //   co_await sessions.until_missing(peer);           // until that session has ended
 //
@@ -67,10 +67,11 @@ public:
     /// True if while_only_route() has recorded more than one address for the latest process of this node.
     [[nodiscard]] bool has_several_addresses(node_id node) const noexcept;
 
-    /// Throws handshake_refused if a connection to `peer` must not become a session. `side` is this node's side.
-    void check(const crdt::replica_id& peer, handshake::side side) const;
+    /// Returns a refusal if a connection to `peer` must not become a session. `side` is this node's side.
+    [[nodiscard]] std::optional<handshake_refused> check(const crdt::replica_id& peer,
+                                                         handshake::side side) const;
 
-    /// Precondition: check() passes, and there is no session with that process.
+    /// Precondition: check() returns nothing, and there is no session with that process.
     void insert(session& added);
 
     /// Removes a session, and keeps `why` for last_end(). Returns false if the session was not in the table.

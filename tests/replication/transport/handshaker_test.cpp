@@ -56,6 +56,7 @@ struct party {
     [[nodiscard]] net::task<> greet(handshake::side side) {
         const handshaker::admission admit = [this](const crdt::replica_id& peer) {
             admitted = peer;
+            return std::optional<handshake_refused>();
         };
         const greeting met = co_await self.doorman.greet(frames, side, 0, admit);
         outcome = met;

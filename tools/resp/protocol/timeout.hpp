@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/result.hpp>
 
 #include <optional>
 
@@ -11,13 +12,9 @@ namespace resp {
 template <class T>
 [[nodiscard]] phoenix::net::task<std::optional<T>> try_within(phoenix::net::task<T> work,
                                                               phoenix::net::nanoseconds timeout) {
-    try {
-        T result = co_await phoenix::net::with_deadline(std::move(work), timeout);
-        co_return std::optional<T>(std::in_place, std::move(result));
-    } catch (const std::system_error& e) {
-        if (e.code() != phoenix::net::errc::timed_out) {
-            throw;
-        }
+    auto ended = co_await phoenix::net::as_result(phoenix::net::with_deadline(std::move(work), timeout));
+    if (ended.error() != phoenix::net::errc::timed_out) {
+        co_return std::optional<T>(std::in_place, std::move(ended).value());
     }
     co_return std::nullopt;
 }

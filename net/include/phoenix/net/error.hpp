@@ -1,5 +1,6 @@
 // Error codes. One std::error_category, `phoenix.net`, covers both the library's own conditions and errors of the
-// kernel. I/O errors are thrown from the awaiting coroutine as std::system_error.
+// kernel. I/O errors are thrown from the awaiting coroutine as std::system_error, unless as_result() (result.hpp) turns
+// them into values.
 //
 //   try {
 //       auto peer = co_await net::connect(where);

@@ -6,7 +6,8 @@
 // The tasks start in order. If one ends immediately, the later ones never start. `co_await` waits until all started
 // tasks have ended. It then returns the result of the task that ended first, or throws that task's exception. The other
 // tasks' results are dropped, along with any data that they consumed. But a cancelled read_some(), receive() or
-// accept() has consumed nothing, even if it was ready to complete (see docs/guides/networking.md).
+// accept() has consumed nothing, even if it was ready to complete (see docs/guides/networking.md). Such a loser costs no
+// exception. A task of your own costs one, since its co_await throws errc::canceled.
 //
 // Results have the same types as with when_all. An argument that is not a task, such as peer.read_some(),
 // must be created in the expression that awaits when_any.

@@ -1,6 +1,7 @@
 #include "raft/kv/kv_lock.hpp"
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -70,7 +71,10 @@ net::task<> kv_lock::run_shielded() {
 }
 
 net::task<> kv_lock::forward_cancellation() {
-    co_await cancelled_.wait();
+    const auto cancelled = co_await net::as_result(cancelled_.wait());
+    if (!cancelled) {
+        co_return co_await net::detail::fail_with(net::detail::failure_of(cancelled));
+    }
     changed_.set();
     co_await net::sleep_until(net::no_deadline);
 }
@@ -81,7 +85,10 @@ net::task<> kv_lock::warn_of_delay() {
         return entry_->first == lease_id() ? renewed_at_ : renewed_at_ + wanted_.length / 3;
     };
     do {
-        co_await net::sleep_for(claim_patience);
+        const auto slept = co_await net::as_result(net::sleep_for(claim_patience));
+        if (!slept) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(slept));
+        }
     } while (is_stopped() || loop_.now() < asked_at() + claim_patience);
     const std::string reason = group_.diagnose();
     loop_.log(net::log_level::warning, raft_component, "raft_lock_delayed",
@@ -158,7 +165,10 @@ void kv_lock::extend(net::monotonic_time proposed) noexcept {
 
 net::task<> kv_lock::keep_renewing() {
     for (;;) {
-        co_await net::sleep_until(renewed_at_ + wanted_.length / 3);
+        const auto slept = co_await net::as_result(net::sleep_until(renewed_at_ + wanted_.length / 3));
+        if (!slept) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(slept));
+        }
         const net::monotonic_time proposed = loop_.now();
         const result<kv::receipt> renewed = co_await map_.renew(entry_->first, wanted_.length);
         if (renewed) {
@@ -222,14 +232,20 @@ net::task<> kv_lock::until_lost() {
     while (!is_stopped() && check_claim() && held_.is_valid()) {
         timer.set(held_.valid_until_);
         changed_.reset();
-        co_await changed_.wait();
+        const auto woken = co_await net::as_result(changed_.wait());
+        if (!woken) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(woken));
+        }
     }
 }
 
 net::task<> kv_lock::until_impatient() {
     while (!is_stopped()) {
         changed_.reset();
-        co_await changed_.wait();
+        const auto woken = co_await net::as_result(changed_.wait());
+        if (!woken) {
+            co_return co_await net::detail::fail_with(net::detail::failure_of(woken));
+        }
     }
     if (group_.is_running()) {
         co_await net::sleep_for(2 * group_.election_timeout());

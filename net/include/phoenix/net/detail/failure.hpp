@@ -58,7 +58,4 @@ private:
     std::exception_ptr error_;
 };
 
-/// Returns the std::system_error that `error` holds, or null. It lives as long as `error`.
-[[nodiscard]] const std::system_error* system_error_in(const std::exception_ptr& error) noexcept;
-
 } // namespace phoenix::net::detail

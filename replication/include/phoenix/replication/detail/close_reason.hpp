@@ -9,6 +9,7 @@
 
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/net/detail/exception_in.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <cstdint>
@@ -104,15 +105,8 @@ private:
 /// Returns the exception if it is an `Expected`; nothing if it has another type, or if `failure` is null.
 template <class Expected>
 [[nodiscard]] std::optional<Expected> failure_as(const std::exception_ptr& failure) {
-    try {
-        if (failure) {
-            std::rethrow_exception(failure);
-        }
-    } catch (const Expected& e) {
-        return e;
-    } catch (...) {
-    }
-    return std::nullopt;
+    const auto* const found = net::detail::exception_in<Expected>(failure);
+    return found != nullptr ? std::optional<Expected>(*found) : std::nullopt;
 }
 
 } // namespace phoenix::replication
