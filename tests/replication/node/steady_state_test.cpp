@@ -103,6 +103,27 @@ net::task<int> count_successes(request send, handles& from) {
     co_return successes;
 }
 
+net::task<> hold_briefly(const raft::kv::held_lock& /*held*/) {
+    co_await net::sleep_for(1ms);
+}
+
+/// Takes locks, reads with guarantees, and leaves garbage to collect.
+net::task<bool> use_other_features(handles& from) {
+    bool is_ok = true;
+    for (int number = 0; number < 20; ++number) {
+        const std::string key = std::to_string(number);
+        auto words = from.owner.open<crdt::or_set<std::string>>("words" + key);
+        words.update([](auto set) { set.add("tea"); });
+        words.remove();
+        const auto locked = co_await from.settings.with_lock("lock", "ann", 10s, &hold_briefly);
+        const auto read = co_await from.settings.get(key);
+        const auto current = co_await from.owner.read_barrier(consistency_level::all, 10s);
+        const auto durable = co_await from.owner.until_durable();
+        is_ok = is_ok && locked.is_ok() && read.is_ok() && current.is_ok() && durable.is_ok();
+    }
+    co_return is_ok;
+}
+
 net::task<int> count_reads_under_when_any() {
     net::loop& here = co_await net::this_loop();
     net::listener door(here, net::endpoint::loopback_v4(0));
@@ -126,6 +147,12 @@ BOOST_AUTO_TEST_CASE(a_healthy_cluster_throws_nothing_whether_it_is_busy_or_idle
     test_cluster cluster;
     for (test_node& each : cluster.add_mesh(3)) {
         each.options.directory = "/data";
+        // The requests then fill several segments, and cause snapshots and checkpoints.
+        each.options.tuning.durability.journal.segment_bytes = 16UL * 1024;
+        each.options.tuning.durability.snapshot_after_bytes = 64UL * 1024;
+        each.options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+        each.options.tuning.raft.log.checkpoint_after_bytes = 128UL * 1024;
+        each.options.tuning.raft.snapshot_after_entries = 2000;
         each.on_start = [&each, &opened](node& started) {
             opened.push_back(&each.keep<handles>(started));
         };
@@ -151,6 +178,8 @@ BOOST_AUTO_TEST_CASE(a_healthy_cluster_throws_nothing_whether_it_is_busy_or_idle
     expect_no_exceptions("commits", [&] { expect_successes(count_successes(&commit, **from)); });
     expect_no_exceptions("keyspace", [&] { expect_successes(count_successes(&use_keyspace, **from)); });
     expect_no_exceptions("reads", [&] { expect_successes(count_reads_under_when_any()); });
+    expect_no_exceptions("others",
+                         [&] { BOOST_TEST(cluster.await(cluster[2], use_other_features(**from))); });
     // Long enough for the periodic work: heartbeats, anti-entropy, garbage collection and checkpoints.
     expect_no_exceptions("idle", [&] { cluster.world.run_for(11min); });
 }
