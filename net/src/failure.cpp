@@ -33,6 +33,10 @@ void failure::raise() const {
     throw_error(code_, what_);
 }
 
+void rethrow(const std::exception_ptr& error) {
+    std::rethrow_exception(error);
+}
+
 std::exception_ptr to_exception(const failure& reason, const strand& failed) noexcept {
     if (reason.error_ != nullptr) {
         return reason.error_;

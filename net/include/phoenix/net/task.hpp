@@ -53,6 +53,9 @@ class failure;
 /// Returns the exception that `reason` stands for, without throwing it (failure.hpp).
 [[nodiscard]] std::exception_ptr to_exception(const failure& reason, const strand& failed) noexcept;
 
+/// std::rethrow_exception, out of line. Otherwise, each await of a task would contain code to copy and release `error`.
+[[noreturn]] void rethrow(const std::exception_ptr& error);
+
 /// The operand of co_return in a task whose outcome is already set.
 struct outcome_is_set {
     explicit outcome_is_set() = default;
@@ -189,7 +192,7 @@ public:
     /// Moves the value out, or throws the exception of the task. Precondition: the task has ended.
     T take() {
         if (state_.index() == 2) [[unlikely]] {
-            std::rethrow_exception(std::get<2>(state_));
+            rethrow(*std::get_if<2>(&state_));
         }
         PHOENIX_ASSERT(state_.index() == 1, "the result of a task is taken after its end", state_.index());
         if constexpr (std::is_void_v<T>) {
@@ -218,7 +221,7 @@ public:
 
     void take() {
         if (error_) [[unlikely]] {
-            std::rethrow_exception(error_);
+            rethrow(error_);
         }
     }
 

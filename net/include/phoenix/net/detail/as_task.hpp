@@ -120,7 +120,7 @@ public:
     }
 
 private:
-    void pass_failure() {
+    [[gnu::cold, gnu::noinline]] void pass_failure() noexcept {
         if constexpr (std::is_same_v<decltype(awaiter_.await_failure()), failure>) {
             promise_->result().set_error(to_exception(awaiter_.await_failure(), promise_->current_strand()));
         } else {
