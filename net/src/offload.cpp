@@ -7,15 +7,13 @@
 
 namespace phoenix::net::detail {
 
-task<> call_on_worker(std::function<void(std::stop_token)> work, bool needs_token) {
+task<std::error_code> call_on_worker(std::function<void(std::stop_token)> work, bool needs_token) {
     op_awaiter<offload_op> call(work);
     if (needs_token) {
         call.stop_source = std::stop_source();
     }
     const int result = co_await call;
-    if (result < 0) {
-        throw_error(result_error(result), "offload");
-    }
+    co_return result < 0 ? result_error(result) : std::error_code();
 }
 
 } // namespace phoenix::net::detail

@@ -10,6 +10,7 @@
 // Give the lambda a name, as above: g++ 12 destroys a lambda twice if it is written inside a co_await expression.
 #pragma once
 
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/task.hpp>
 
@@ -39,8 +40,9 @@ auto invoke_with_token(Function& function, std::stop_token token) {
 template <class Function>
 using offload_result = decltype(detail::invoke_with_token(std::declval<Function&>(), std::stop_token()));
 
-/// `work` must not throw. Its token is empty without `needs_token`, which saves an allocation.
-task<> call_on_worker(std::function<void(std::stop_token)> work, bool needs_token);
+/// `work` must not throw. Its token is empty without `needs_token`, which saves an allocation. Returns the reason
+/// why `work` was not called, or an empty code.
+task<std::error_code> call_on_worker(std::function<void(std::stop_token)> work, bool needs_token);
 
 } // namespace detail
 
@@ -68,7 +70,14 @@ task<detail::offload_result<Function>> offload(Function function) {
             returned.set_error(std::current_exception());
         }
     };
-    co_await detail::call_on_worker(work, detail::takes_stop_token<Function>);
+    const std::error_code refusal = co_await detail::call_on_worker(work, detail::takes_stop_token<Function>);
+    if (refusal) [[unlikely]] {
+        if constexpr (std::is_void_v<detail::offload_result<Function>>) {
+            co_return co_await detail::fail_with(refusal, "offload");
+        } else {
+            co_return detail::failure(refusal, "offload");
+        }
+    }
     co_return returned.take();
 }
 
