@@ -5,6 +5,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include "kernel/kernel_driver.hpp"
+#include "kernel/poll_set.hpp"
 #include "kernel/socket.hpp"
 
 #include <fmt/format.h>
@@ -39,9 +40,14 @@ public:
         if (reactor_->owns_context()) {
             mark_.emplace();
         }
+        polls_wait_.target = &attach(open_epoll());
+        polls_.emplace(native_descriptor(*polls_wait_.target));
     }
 
-    ~asio_driver() override { stop_threads(); }
+    ~asio_driver() override {
+        release(*polls_wait_.target, false);
+        stop_threads();
+    }
 
     [[nodiscard]] reactor& backend() noexcept { return *reactor_; }
 
@@ -115,6 +121,9 @@ private:
     [[nodiscard]] bool connect(connect_op& operation);
     [[nodiscard]] bool poll(poll_op& operation);
     [[nodiscard]] bool when_readable(op& operation);
+    void wait_for_polls() noexcept;
+    void cancel_poll(poll_op& operation) noexcept;
+    void complete_polls() noexcept;
 
     static void start(op& operation) noexcept {
         operation.state = op_state::in_flight;
@@ -124,6 +133,14 @@ private:
     const std::unique_ptr<reactor> reactor_;
     // Set only if the reactor owns its io_context.
     std::optional<fork_mark> mark_;
+    // Asio must not see the descriptors of poll_ops. It would make them nonblocking, also for other processes that share
+    // a terminal or pipe. And epoll would refuse a descriptor that the program's Asio uses.
+    std::optional<poll_set> polls_;
+    // The reactor's wait for the epoll instance of `polls_`. It is pending if `polls_` has an operation or `last_poll_`
+    // is set, and only then: it keeps the host's run() from returning.
+    op polls_wait_{op_kind::poll, nullptr};
+    // A cancelled operation that completes when `polls_wait_` ends, so that the driver outlives Asio's handler.
+    op* last_poll_ = nullptr;
 };
 
 bool asio_driver::submit(op& operation) noexcept {
@@ -190,14 +207,43 @@ bool asio_driver::connect(connect_op& operation) {
 }
 
 bool asio_driver::poll(poll_op& operation) {
-    // Asio must not see the descriptor itself. It would make it nonblocking, also for other processes that share a
-    // terminal or pipe. And epoll would refuse a second wait, or a descriptor that the program's Asio uses.
-    if (const int result = watch(operation); result != -EAGAIN) {
+    const bool is_waiting = !polls_->empty() || last_poll_ != nullptr;
+    if (const int result = polls_->add(operation); result != -EAGAIN) {
         return done_inline(operation, result);
     }
-    start(operation);
-    socket_of(operation).wait_until_ready(operation, direction::in);
+    if (!is_waiting) {
+        wait_for_polls();
+    }
     return false;
+}
+
+void asio_driver::wait_for_polls() noexcept {
+    try {
+        socket_of(polls_wait_).wait_until_ready(polls_wait_, direction::in);
+    } catch (...) {
+        // Asio could not allocate memory for a handler.
+        polls_->fail_all(*loop_, -ENOMEM);
+    }
+}
+
+void asio_driver::cancel_poll(poll_op& operation) noexcept {
+    polls_->remove(operation);
+    if (polls_->empty() && last_poll_ == nullptr && is_usable()) {
+        last_poll_ = &operation;
+        socket_of(polls_wait_).cancel(direction::in);
+    } else {
+        loop_->complete_cancelled(operation);
+    }
+}
+
+void asio_driver::complete_polls() noexcept {
+    if (last_poll_ != nullptr) {
+        complete(*std::exchange(last_poll_, nullptr), -ECANCELED);
+    }
+    polls_->complete_ready(*loop_);
+    if (!polls_->empty()) {
+        wait_for_polls();
+    }
 }
 
 bool asio_driver::when_readable(op& operation) {
@@ -214,6 +260,10 @@ void asio_driver::cancel(op& operation) noexcept {
         return;
     }
     operation.state = op_state::cancelling;
+    if (operation.kind == op_kind::poll) {
+        cancel_poll(static_cast<poll_op&>(operation));
+        return;
+    }
     if (!is_usable()) [[unlikely]] {
         // In a forked child, Asio would never complete the operation, since only the parent runs it.
         complete(operation, -ECANCELED);
@@ -224,6 +274,11 @@ void asio_driver::cancel(op& operation) noexcept {
 }
 
 void asio_driver::on_result(op& operation, int result) noexcept {
+    if (&operation == &polls_wait_) {
+        complete_polls();
+        loop_->poll();
+        return;
+    }
     if (result == 0 && operation.kind == op_kind::connect) {
         result = -socket_error(native_descriptor(*operation.target)).value();
     } else if (result == 0 && (operation.kind == op_kind::accept || operation.kind == op_kind::recv_from)) {

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <utility>
 
-#include <poll.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -133,25 +132,6 @@ int kernel_driver::attempt(op& operation) noexcept {
     } catch (const std::system_error& refused) {
         return -refused.code().value();
     }
-}
-
-int kernel_driver::watch(poll_op& operation) noexcept {
-    pollfd asked{.fd = operation.descriptor, .events = operation.events, .revents = 0};
-    // This also answers for regular files, which epoll refuses.
-    if (::poll(&asked, 1, 0) > 0) {
-        return (asked.revents & POLLNVAL) != 0 ? -EBADF : 0;
-    }
-    owned_fd watcher = open_watcher(operation.descriptor, operation.events);
-    if (!watcher) {
-        return -errno;
-    }
-    try {
-        operation.target = &attach(std::move(watcher));
-    } catch (const std::system_error& refused) {
-        return -refused.code().value();
-    }
-    operation.target->released = true;
-    return -EAGAIN;
 }
 
 bool kernel_driver::submit_to_threads(file_op& operation) noexcept {

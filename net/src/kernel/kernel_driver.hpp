@@ -61,10 +61,6 @@ protected:
     /// Performs an accept_op, send_op, recv_from_op or send_to_op without waiting. Returns its result, which may be -EAGAIN.
     [[nodiscard]] int attempt(op& operation) noexcept;
 
-    /// Returns the result of the operation if its descriptor is ready, or cannot be watched. Otherwise returns -EAGAIN,
-    /// and sets `target` to an epoll instance that is readable once the descriptor is ready, and closed afterwards.
-    [[nodiscard]] int watch(poll_op& operation) noexcept;
-
     [[nodiscard]] bool submit_to_resolver(resolve_op& operation) noexcept {
         return resolver_->submit(operation);
     }

@@ -207,6 +207,14 @@ std::size_t unacknowledged_bytes(int fd) noexcept {
     return socket_option(fd, SO_DOMAIN) == AF_UNIX ? 0 : static_cast<std::size_t>(bytes);
 }
 
+owned_fd open_epoll() {
+    owned_fd epoll(::epoll_create1(EPOLL_CLOEXEC));
+    if (!epoll) {
+        throw_error(make_error(errno), "open an epoll instance");
+    }
+    return epoll;
+}
+
 owned_fd open_watcher(int fd, short events) noexcept {
     static_assert(POLLIN == int{EPOLLIN} && POLLOUT == int{EPOLLOUT});
     owned_fd watcher(::epoll_create1(EPOLL_CLOEXEC));

@@ -53,6 +53,8 @@ void reset_on_close(int fd) noexcept;
 /// See driver::unacknowledged_bytes().
 [[nodiscard]] std::size_t unacknowledged_bytes(int fd) noexcept;
 
+[[nodiscard]] owned_fd open_epoll();
+
 /// Opens an epoll instance that is readable while `fd` has one of the `events` (POLLIN, POLLOUT). It does not keep
 /// `fd` open. On failure, returns an empty object and sets errno.
 [[nodiscard]] owned_fd open_watcher(int fd, short events) noexcept;

@@ -5,6 +5,7 @@
 #include "file_op.hpp"
 #include "kernel/file_calls.hpp"
 #include "kernel/kernel_driver.hpp"
+#include "kernel/poll_set.hpp"
 #include "kernel/socket.hpp"
 #include "uring/ring.hpp"
 
@@ -31,6 +32,7 @@ using detail::ring;
 // Values of `user_data` that are not the address of an `op`.
 constexpr std::uint64_t ignored_tag = 0;
 constexpr std::uint64_t wake_tag = 1;
+constexpr std::uint64_t polls_tag = 2;
 
 class uring_handle final : public handle, public detail::pooled {
 public:
@@ -225,6 +227,7 @@ private:
     void submit_late_cancels() noexcept;
     void wait_without_ring(monotonic_time deadline) noexcept;
     void arm_wake() noexcept;
+    void arm_polls() noexcept;
     static void check_entered(int result) noexcept;
 
     [[nodiscard]] nanoseconds time_left(monotonic_time deadline) noexcept {
@@ -249,6 +252,11 @@ private:
     bool wake_is_armed_ = false;
     // True if wake() was called since the last turn, as a worker thread does after each job.
     bool was_woken_ = false;
+    // The waits for room in a descriptor. The ring's own poll would also end because the peer has ended its side,
+    // although nothing can be written yet (findings/io-uring-poll-for-output-ends-at-half-close.sh).
+    const owned_fd epoll_ = detail::open_epoll();
+    detail::poll_set polls_{epoll_.get()};
+    bool polls_are_armed_ = false;
     const std::uint32_t buffer_bytes_;
     std::vector<lent_buffer> lent_;
     // This turn's eager sends (send_op::eager), which never wait for buffer space. The kernel performs them during
@@ -392,11 +400,8 @@ bool uring_driver::submit_when_ready(poll_op& operation) noexcept {
     if (operation.events == POLLIN) {
         return submit_poll(operation, operation.descriptor);
     }
-    // The ring's own poll would also end because the peer has ended its side, although nothing can be written yet
-    // (findings/io-uring-poll-for-output-ends-at-half-close.sh).
-    const int result = watch(operation);
-    return result == -EAGAIN ? submit_poll(operation, descriptor_of(operation))
-                             : done_inline(operation, result);
+    const int result = polls_.add(operation);
+    return result != -EAGAIN && done_inline(operation, result);
 }
 
 bool uring_driver::submit_poll(op& operation, int descriptor) noexcept {
@@ -426,6 +431,11 @@ bool uring_driver::submit_file(file_op& operation) noexcept {
 
 void uring_driver::cancel(op& operation) noexcept {
     if (!operation.is_cancellable() || cancel_on_threads(operation)) {
+        return;
+    }
+    if (operation.kind == op_kind::poll && static_cast<poll_op&>(operation).events != POLLIN) {
+        polls_.remove(static_cast<poll_op&>(operation));
+        loop_->complete_cancelled(operation);
         return;
     }
     operation.state = op_state::cancelling;
@@ -490,6 +500,13 @@ void uring_driver::arm_wake() noexcept {
     wake_is_armed_ = true;
 }
 
+void uring_driver::arm_polls() noexcept {
+    io_uring_sqe& entry = next_entry();
+    ::io_uring_prep_poll_add(&entry, epoll_.get(), POLLIN);
+    ::io_uring_sqe_set_data64(&entry, polls_tag);
+    polls_are_armed_ = true;
+}
+
 void uring_driver::turn(monotonic_time deadline) {
     if (ring_.is_lost()) [[unlikely]] {
         wait_without_ring(deadline);
@@ -500,6 +517,9 @@ void uring_driver::turn(monotonic_time deadline) {
     }
     if (!wake_is_armed_) {
         arm_wake();
+    }
+    if (!polls_.empty() && !polls_are_armed_) [[unlikely]] {
+        arm_polls();
     }
     if (!late_cancels_.empty()) [[unlikely]] {
         submit_late_cancels();
@@ -615,6 +635,11 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
     if (entry.user_data == wake_tag) {
         was_woken_ = true;
         wake_is_armed_ = (entry.flags & IORING_CQE_F_MORE) != 0;
+        return;
+    }
+    if (entry.user_data == polls_tag) [[unlikely]] {
+        polls_are_armed_ = false;
+        polls_.complete_ready(*loop_);
         return;
     }
     auto& operation = *reinterpret_cast<op*>(entry.user_data);

@@ -49,8 +49,8 @@ void fall_back(int error, std::string_view reason) {
     {
         loop here(logging_into(lines, driver_kind::automatic));
         expect(here.driver_name() == "asio", "expected asio, found " + std::string(here.driver_name()));
-        expect(open_descriptors("anon_inode:[eventpoll]") == 1,
-               "expected one epoll descriptor, found: " + describe_descriptors());
+        expect(open_descriptors("anon_inode:[eventpoll]") == 2,
+               "expected the epoll descriptors of Asio and of the loop, found: " + describe_descriptors());
         expect(open_descriptors("anon_inode:[io_uring]") == 0,
                "expected no io_uring descriptor, found: " + describe_descriptors());
         here.run(small_talk());
@@ -116,7 +116,7 @@ BOOST_AUTO_TEST_CASE(is_uring_if_the_machine_allows_it) {
     here.run(small_talk());
     const bool is_uring = here.driver_name() == "uring";
     BOOST_TEST(open_descriptors("anon_inode:[io_uring]") == (is_uring ? 1u : 0u));
-    BOOST_TEST(open_descriptors("anon_inode:[eventpoll]") == (is_uring ? 0u : 1u));
+    BOOST_TEST(open_descriptors("anon_inode:[eventpoll]") == (is_uring ? 1u : 2u));
     BOOST_TEST(lines.size() == (is_uring || PHOENIX_HAS_URING == 0 ? 0u : 1u));
     for (const driver_row& row : all_drivers()) {
         if (row.has_ring) {

@@ -102,6 +102,27 @@ task<> wait_for_room_after_a_half_close() {
     co_await when_any(read_to_end(peer), writable(own.get()));
 }
 
+/// The first pipe stays open through a copy, and becomes readable after its descriptor was given to the second.
+task<> wait_for_a_reused_descriptor() {
+    pipe_ends first(0);
+    pipe_ends second(0);
+    const owned_fd copy(::dup(first.out.get()));
+    const int reused = first.out.get();
+    co_await expect_to_wait(readable(reused));
+    BOOST_REQUIRE(::dup2(second.out.get(), reused) == reused);
+    BOOST_TEST(::write(first.in.get(), "x", 1) == 1);
+    co_await expect_to_wait(readable(reused));
+    const std::function<void()> write = [&] {
+        BOOST_TEST(::write(second.in.get(), "x", 1) == 1);
+    };
+    std::vector<task<>> all;
+    for (int left = 600; left > 0; --left) {
+        all.push_back(readable(reused));
+    }
+    all.push_back(call_later(write));
+    co_await when_all(std::move(all));
+}
+
 task<> wait_for_other_kinds() {
     const testing::temporary_folder folder;
     const std::string path = folder.path() + "/new";
@@ -305,6 +326,10 @@ CONFORMANCE_CASE(a_task_can_wait_for_room_in_a_pipe, needs_kernel) {
 
 CONFORMANCE_CASE(a_full_socket_is_not_writable_because_its_peer_has_ended_its_side, needs_kernel) {
     row.open(loop_options())->run(wait_for_room_after_a_half_close());
+}
+
+CONFORMANCE_CASE(many_tasks_can_wait_for_a_descriptor_that_had_another_file, needs_kernel) {
+    row.open(loop_options())->run(wait_for_a_reused_descriptor());
 }
 
 CONFORMANCE_CASE(a_task_can_wait_for_any_kind_of_descriptor, needs_kernel) {

@@ -1,4 +1,5 @@
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -14,6 +15,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <exception>
@@ -151,6 +153,26 @@ task<> run_out_while_accepting() {
     expect(accepted.is_open(), "expected the waiting client's connection");
 }
 
+task<> serve_both_directions(int peer) {
+    co_await turns(3);
+    std::array<char, 4096> page{};
+    while (::read(peer, page.data(), page.size()) > 0) {
+    }
+    co_await turns(3);
+    expect(::write(peer, "x", 1) == 1, "expected room for a byte");
+}
+
+task<> wait_without_descriptors() {
+    std::array<int, 2> ends{};
+    expect(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()) == 0, "expected two sockets");
+    const std::array<char, 4096> page{};
+    while (::write(ends[0], page.data(), page.size()) > 0) {
+    }
+    descriptor_famine famine;
+    co_await when_all(readable(ends[0]), writable(ends[0]), serve_both_directions(ends[1]));
+    famine.end();
+}
+
 task<> look_up(std::string host, std::vector<endpoint>& found) {
     found = co_await resolve(host, 4711);
 }
@@ -244,6 +266,16 @@ CONFORMANCE_CASE(a_pending_accept_fails_if_no_descriptor_is_free, needs_kernel) 
     BOOST_TEST(in_child([&row] {
                    allow_few_descriptors();
                    row.open(loop_options())->run(run_out_while_accepting());
+               }) == "");
+}
+
+CONFORMANCE_CASE(a_wait_for_a_descriptor_needs_no_free_descriptor, needs_kernel) {
+    if (looks_through_pipes) {
+        return;
+    }
+    BOOST_TEST(in_child([&row] {
+                   allow_few_descriptors();
+                   row.open(loop_options())->run(wait_without_descriptors());
                }) == "");
 }
 

@@ -428,7 +428,8 @@ CONFORMANCE_CASE(a_loop_uses_the_kernel_interface_of_its_driver, needs_kernel) {
     BOOST_TEST(world->here().driver_name() == row.driver_name);
     world->run(small_talk());
     BOOST_TEST(open_descriptors("anon_inode:[io_uring]") == rings + (row.has_ring ? 1 : 0));
-    BOOST_TEST(open_descriptors("anon_inode:[eventpoll]") == polls + (row.has_ring ? 0 : 1));
+    // Each loop has one for readable() and writable().
+    BOOST_TEST(open_descriptors("anon_inode:[eventpoll]") == polls + (row.has_ring ? 1 : 2));
 }
 
 } // namespace phoenix::net::conformance

@@ -7,7 +7,7 @@
 //
 // The waits are level-triggered, like poll(2): they end while the condition holds, and also at the end of the input or
 // after an error, which the next read or write reports. They transfer no data and change none of the descriptor's
-// flags. Up to 500 tasks may wait for one descriptor. It must stay open until their waits have ended.
+// flags. Any number of tasks may wait for one descriptor. It must stay open until their waits have ended.
 //
 // A wait does not guarantee that the next call does not block: another reader may come first, and a large write may
 // not fit. Set O_NONBLOCK where that matters. Regular files always count as ready; use file.hpp for them.

@@ -172,7 +172,7 @@ public:
     const endpoint peer;
 };
 
-/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. The driver sets `target`.
+/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. It has no `target`.
 class poll_op : public op {
 public:
     poll_op(function completed, int descriptor, short events) noexcept
