@@ -30,72 +30,95 @@ int unless_out_of_descriptors(int code) noexcept {
     return errno == EMFILE || errno == ENFILE ? -errno : code;
 }
 
-/// A lookup. It has copies of the operation's data, since it may outlive the operation and the loop.
-struct lookup : worker_job {
-    std::string host;
-    std::uint16_t port = 0;
-    int result = 0;
-    std::vector<endpoint> found;
-    bool wants_services = false;
-    std::vector<service_record> services;
-    /// Null once the operation was cancelled. Used only on the loop's thread.
-    resolve_op* operation = nullptr;
-};
-
-void run_lookup(worker_job& job) noexcept {
-    auto& asked = static_cast<lookup&>(job);
-    try {
-        asked.result = asked.wants_services
-                           ? look_up_service(asked.host.c_str(), asked.services)
-                           : look_up(asked.host.c_str(), asked.port, AI_ADDRCONFIG, asked.found);
-        if (asked.result != 0) {
-            asked.result = unless_out_of_descriptors(asked.result);
-        }
-    } catch (...) {
-        asked.result = EAI_MEMORY;
-    }
-}
-
-void delete_lookup(worker_job& job) noexcept {
-    delete &static_cast<lookup&>(job);
-}
-
-constexpr std::size_t lookup_threads = 8;
+/// Each running lookup has a socket, and many processes may have only 1024 descriptors.
+constexpr std::size_t lookup_threads_max = 256;
 
 } // namespace
 
+/// Has copies of the operations' data, since it may outlive the operations and the loop.
+struct resolver::lookup : worker_job {
+    explicit lookup(question asked) : asked(std::move(asked)) {}
+
+    static void run(worker_job& job) noexcept {
+        auto& self = static_cast<lookup&>(job);
+        const char* const host = self.asked.host.c_str();
+        try {
+            self.result = self.asked.wants_services ? look_up_service(host, self.services)
+                                                    : look_up(host, 0, AI_ADDRCONFIG, self.found);
+            if (self.result != 0) {
+                self.result = unless_out_of_descriptors(self.result);
+            }
+        } catch (...) {
+            self.result = EAI_MEMORY;
+        }
+    }
+
+    static void discard(worker_job& job) noexcept { delete &static_cast<lookup&>(job); }
+
+    /// Copies the answer to an operation, and returns the operation's result.
+    [[nodiscard]] int answer(resolve_op& operation) const noexcept {
+        try {
+            if (asked.wants_services) {
+                *operation.services = services;
+            }
+            for (const endpoint& each : found) {
+                operation.endpoints.push_back(each.with_port(operation.port));
+            }
+            return result;
+        } catch (...) {
+            return EAI_MEMORY;
+        }
+    }
+
+    const question asked;
+    int result = 0;
+    std::vector<endpoint> found;
+    std::vector<service_record> services;
+    /// The operations that were not cancelled. Used only on the loop's thread.
+    std::vector<resolve_op*> waiting;
+};
+
 resolver::resolver(loop& owner) noexcept
-    : loop_(owner), threads_(owner.backend(), lookup_threads, &run_lookup, &delete_lookup) {}
+    : loop_(owner), threads_(owner.backend(), lookup_threads_max, &lookup::run, &lookup::discard) {}
+
+int resolver::start(resolve_op& operation) {
+    question asked{::getpid(), operation.services != nullptr, std::string(operation.host)};
+    if (!asked.wants_services &&
+        look_up(asked.host.c_str(), operation.port, AI_NUMERICHOST, operation.endpoints) == 0) {
+        return 0;
+    }
+    auto entry = pending_.find(asked);
+    if (entry == pending_.end()) {
+        auto made = std::make_unique<lookup>(asked);
+        entry = pending_.emplace(std::move(asked), made.get()).first;
+        if (threads_.submit(*made) != 0) {
+            pending_.erase(entry);
+            return EAI_AGAIN;
+        }
+        static_cast<void>(made.release());
+    }
+    entry->second->waiting.push_back(&operation);
+    operation.request = entry->second;
+    return 0;
+}
 
 bool resolver::submit(resolve_op& operation) noexcept {
+    operation.request = nullptr;
     try {
-        auto asked = std::make_unique<lookup>();
-        asked->host = operation.host;
-        asked->port = operation.port;
-        asked->wants_services = operation.services != nullptr;
-        asked->operation = &operation;
-        if (!asked->wants_services &&
-            look_up(asked->host.c_str(), asked->port, AI_NUMERICHOST, operation.endpoints) == 0) {
-            operation.result = 0;
-        } else if (threads_.submit(*asked) != 0) {
-            operation.result = EAI_AGAIN;
-        } else {
-            operation.request = asked.release();
-            operation.state = op_state::in_flight;
-            return false;
-        }
+        operation.result = start(operation);
     } catch (...) {
         operation.result = EAI_MEMORY;
     }
-    operation.state = op_state::done;
-    return true;
+    operation.state = operation.request != nullptr ? op_state::in_flight : op_state::done;
+    return operation.is_settled();
 }
 
 void resolver::cancel(resolve_op& operation) noexcept {
-    auto& asked = *static_cast<lookup*>(operation.request);
-    asked.operation = nullptr;
-    if (threads_.take_back(asked)) {
-        delete_lookup(asked);
+    auto& shared = *static_cast<lookup*>(operation.request);
+    std::erase(shared.waiting, &operation);
+    if (shared.waiting.empty() && threads_.take_back(shared)) {
+        pending_.erase(shared.asked);
+        lookup::discard(shared);
     }
     loop_.complete_cancelled(operation);
 }
@@ -103,13 +126,10 @@ void resolver::cancel(resolve_op& operation) noexcept {
 void resolver::complete_finished() noexcept {
     while (worker_job* const job = threads_.take_finished()) {
         const std::unique_ptr<lookup> finished(static_cast<lookup*>(job));
-        if (resolve_op* const operation = finished->operation) {
-            operation->endpoints = std::move(finished->found);
-            if (finished->wants_services) {
-                *operation->services = std::move(finished->services);
-            }
-            operation->result = finished->result;
-            loop_.complete(*operation);
+        pending_.erase(finished->asked);
+        for (resolve_op* const each : finished->waiting) {
+            each->result = finished->answer(*each);
+            loop_.complete(*each);
         }
     }
 }

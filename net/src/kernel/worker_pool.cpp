@@ -4,6 +4,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/signals.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -124,8 +125,24 @@ private:
             } else {
                 // The lock keeps the driver alive during this call.
                 settings_.owner.wake();
+                if (retire()) {
+                    return;
+                }
             }
         }
+    }
+
+    /// Removes the calling thread from the pool if enough others are idle. Returns true if the thread must end. The
+    /// caller holds the mutex.
+    [[nodiscard]] bool retire() noexcept {
+        constexpr std::size_t idle_threads_max = 8;
+        if (settings_.discard == nullptr || threads_.size() <= unfinished_ + idle_threads_max) {
+            return false;
+        }
+        const auto own = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
+        own->detach();
+        threads_.erase(own);
+        return true;
     }
 
     const settings settings_;
@@ -141,7 +158,7 @@ private:
     /// Number of jobs that wait or run.
     std::size_t unfinished_ = 0;
     bool is_dismissed_ = false;
-    // Used only on the loop's thread.
+    /// Does not change once `is_dismissed_` is set.
     std::vector<std::thread> threads_;
 };
 

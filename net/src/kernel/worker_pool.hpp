@@ -22,7 +22,8 @@ public:
     using job_function = void (*)(worker_job&) noexcept;
 
     /// The threads call `work` for each job. With `discard`, jobs may outlive the pool: the destructor waits at most
-    /// 100 ms for them, and each job that was not taken is passed to `discard` after its end, on any thread.
+    /// 100 ms for them, and each job that was not taken is passed to `discard` after its end, on any thread. Such
+    /// a pool also keeps only a few idle threads.
     worker_pool(driver& owner, std::size_t threads_max, job_function work,
                 job_function discard = nullptr) noexcept
         : settings_{owner, threads_max, work, discard} {}

@@ -177,14 +177,20 @@ task<> look_up(std::string host, std::vector<endpoint>& found) {
     found = co_await resolve(host, 4711);
 }
 
-task<> look_up_silent() {
+task<> look_up_silent(int number) {
+    const std::string host = "nobody-answers-" + std::to_string(number) + ".example";
     std::vector<endpoint> found;
-    co_await look_up("nobody-answers.example", found);
+    co_await look_up(host, found);
 }
 
 task<> look_up_beside_silent(scope& others) {
-    others.spawn(look_up_silent());
-    others.spawn(look_up_silent());
+    for (int number = 0; number < 20; ++number) {
+        others.spawn(look_up_silent(number));
+    }
+    // Retries of names that nobody waits for any more.
+    for (int retry = 0; retry < 400; ++retry) {
+        co_await when_any(look_up_silent(20 + retry % 10), turns(1));
+    }
     co_await sleep_for(std::chrono::milliseconds(50));
     std::vector<endpoint> found;
     co_await with_deadline(look_up("localhost", found), std::chrono::seconds(2));
@@ -215,6 +221,19 @@ task<> look_up_several() {
     }
     co_await when_all(std::move(lookups));
     BOOST_TEST(std::ranges::none_of(found, [](const auto& each) { return each.empty(); }));
+}
+
+task<> look_up_at_port(std::uint16_t port) {
+    const std::vector<endpoint> found = co_await resolve("localhost", port);
+    BOOST_TEST(found.at(0).port() == port);
+}
+
+task<> give_up_at_once() {
+    co_await when_any(look_up_at_port(2), turns(0));
+}
+
+task<> share_a_lookup() {
+    co_await when_all(look_up_at_port(1), give_up_at_once(), look_up_at_port(3));
 }
 
 task<> cancel_lookups() {
@@ -290,6 +309,7 @@ CONFORMANCE_CASE(localhost_and_numeric_addresses_are_resolved, needs_kernel) {
     const auto world = row.open(loop_options());
     world->run(look_up_known());
     world->run(look_up_several());
+    world->run(share_a_lookup());
 }
 
 CONFORMANCE_CASE(resolving_an_unknown_name_fails, needs_kernel | needs_own_network) {

@@ -59,6 +59,9 @@ struct service_record {
 /// Returns the addresses of a host name, in the resolver's order (RFC 6724). Numeric addresses need no
 /// lookup. A lookup runs on another thread. A cancelled call throws immediately, but its lookup continues.
 ///
+/// Lookups do not wait for each other, unless 256 different names of one loop await an answer. A call for a name that
+/// is being looked up gets the result of that lookup.
+///
 /// Throws errc::host_not_found or errc::resolve_failed. Throws errc::invalid_endpoint if `host` contains a zero byte.
 /// Retry after errc::resolve_try_again (no answer, or no thread for the lookup), EMFILE, ENFILE and ENOMEM.
 [[nodiscard]] task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port);
