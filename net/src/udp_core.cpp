@@ -2,6 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 
+#include "kernel/address.hpp"
 #include "kernel/op_awaiter.hpp"
 
 #include <algorithm>
@@ -12,12 +13,21 @@ namespace phoenix::net::detail {
 
 udp_core::udp_core(loop& owner, handle& socket, const udp_options& options)
     : bound_source(owner, socket), options_(options), receive_(*this, socket) {
+    receive_.bound = unmapped(owner.backend().local_endpoint(socket));
     // An odd number of cache lines, so that the beginnings of the buffers do not compete for the same cache sets.
     constexpr std::size_t line = 64;
     const std::size_t stride = ((options.datagram_bytes_max + line - 1) / line | 1) * line;
     memory_ = std::make_unique_for_overwrite<std::byte[]>(stride * datagram_batch);
     for (std::size_t i = 0; i < datagram_batch; ++i) {
         receive_.buffers[i] = std::span(memory_.get() + i * stride, options.datagram_bytes_max);
+    }
+}
+
+void udp_core::set_membership(const endpoint& group, bool joins) {
+    loop_.backend().set_membership(socket(), group, options_.multicast_interface, joins);
+    std::erase(receive_.groups, group);
+    if (joins) {
+        receive_.groups.push_back(group);
     }
 }
 
@@ -40,7 +50,7 @@ void udp_core::request_more() noexcept {
 }
 
 void udp_core::take_result(const op& ended) noexcept {
-    if (ended.result > 0) {
+    if (ended.result >= 0) {
         unread_ = std::span(receive_.received).first(static_cast<std::size_t>(ended.result));
     } else if (ended.result != -ECANCELED && ended.result != -EAGAIN && ended.result != -EINTR) {
         failure_ = ended.result;

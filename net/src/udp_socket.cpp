@@ -6,6 +6,7 @@
 
 #include "kernel/address.hpp"
 #include "kernel/op_awaiter.hpp"
+#include "kernel/udp_calls.hpp"
 
 #include <fmt/format.h>
 
@@ -37,6 +38,11 @@ detail::udp_core& opened(detail::udp_core* core) {
     return *core;
 }
 
+bool serves_family(const endpoint& local, const udp_options& options, address_family family) noexcept {
+    const bool is_dual = local == endpoint::any_v6(local.port()) && !options.v6_only;
+    return family == local.family() || (family == address_family::v4 && is_dual);
+}
+
 /// Refuses a group whose datagrams the socket could never get. The kernel would accept most of these in silence.
 void check_group(const endpoint& group, const endpoint& local, const udp_options& options) {
     const auto refuse = [&](std::string_view expected) {
@@ -53,27 +59,40 @@ void check_group(const endpoint& group, const endpoint& local, const udp_options
         // findings/reuseport-gives-multicasts-to-strangers.sh
         refuse("udp_options::reuse_address instead of reuse_port, with which Linux loses multicasts");
     }
-    const bool is_dual = local.family() == address_family::v6 && !options.v6_only;
-    if (group.family() != local.family() && !is_dual) {
+    if (!serves_family(local, options, group.family())) {
         refuse("a group of the socket's family");
     }
-    if (!detail::is_any(local) && local != group) {
+    // Either address may leave it to the other one to name the interface.
+    const bool is_at_group = local == detail::with_interface(group, 0) || local == group ||
+                             detail::with_interface(local, 0) == group;
+    if (!detail::is_any(local) && !is_at_group) {
         refuse("a socket at 0.0.0.0, at [::] or at the group; udp_options::multicast_interface selects a "
                "network");
     }
-}
-
-void set_membership(detail::udp_core& core, const endpoint& group, bool joins) {
-    driver& backend = core.owner().backend();
-    const endpoint local = backend.local_endpoint(core.socket());
-    check_group(group, local, core.options());
-    backend.set_membership(core.socket(), group, core.options().multicast_interface, joins);
 }
 
 } // namespace
 
 udp_socket::udp_socket(loop& owner, const endpoint& local, const udp_options& options)
     : core_(open_core(owner, local, options)) {}
+
+void udp_socket::connect(const endpoint& peer) {
+    detail::udp_core& core = opened(core_);
+    // Linux would keep the source address of the first peer, which may not lead to the second.
+    if (core.peer.is_ip()) {
+        throw_error(make_error(EISCONN), "connect to " + peer.to_string());
+    }
+    const endpoint local = local_endpoint();
+    const endpoint plain = detail::unmapped(peer);
+    if (plain.port() == 0 || !serves_family(local, core.options(), plain.family())) {
+        throw_error(errc::invalid_endpoint,
+                    fmt::format("connect a socket at {} to {}: expected a port, and the socket's family",
+                                local.to_string(), peer.to_string()));
+    }
+    driver& backend = core.owner().backend();
+    backend.connect_udp(core.socket(), plain);
+    core.peer = detail::unmapped(backend.peer_endpoint(core.socket()));
+}
 
 task<> udp_socket::send(std::span<const datagram> batch) {
     const loop& here = co_await this_loop();
@@ -88,8 +107,10 @@ task<> udp_socket::send(std::span<const datagram> batch) {
         if (result > 0) {
             batch = batch.subspan(static_cast<std::size_t>(result));
         } else if (result == -EAGAIN) {
+            detail::udp_core& core = opened(core_);
+            detail::watch_for_room(core.room_watcher, native_descriptor());
             // A wait for a closed descriptor might never end.
-            co_await when_any(opened(core_).until_closed(), writable(native_descriptor()));
+            co_await when_any(core.until_closed(), readable(core.room_watcher.get()));
         } else if (result == -ECANCELED) {
             throw_error(errc::canceled, "send a datagram");
         } else {
@@ -97,8 +118,8 @@ task<> udp_socket::send(std::span<const datagram> batch) {
             opened(core_);
             if (!refusal) {
                 refusal = make_error(-result);
-                refused = fmt::format("send {} bytes to {}{}", batch.front().data.size(),
-                                      batch.front().peer.to_string(),
+                const endpoint& peer = batch.front().peer.size() != 0 ? batch.front().peer : core_->peer;
+                refused = fmt::format("send {} bytes to {}{}", batch.front().data.size(), peer.to_string(),
                                       result == -EACCES ? " (a broadcast needs udp_options::broadcast)" : "");
             }
             batch = batch.subspan(1);
@@ -123,16 +144,26 @@ task<> udp_socket::send(std::string_view text, const endpoint& peer) {
 }
 
 void udp_socket::join(const endpoint& group) {
-    set_membership(opened(core_), group, true);
+    check_group(group, local_endpoint(), opened(core_).options());
+    core_->set_membership(group, true);
 }
 
 void udp_socket::leave(const endpoint& group) {
-    set_membership(opened(core_), group, false);
+    check_group(group, local_endpoint(), opened(core_).options());
+    core_->set_membership(group, false);
 }
 
 endpoint udp_socket::local_endpoint() const {
     detail::udp_core& core = opened(core_);
-    return core.owner().backend().local_endpoint(core.socket());
+    return detail::unmapped(core.owner().backend().local_endpoint(core.socket()));
+}
+
+endpoint udp_socket::peer_endpoint() const {
+    const endpoint& peer = opened(core_).peer;
+    if (!peer.is_ip()) {
+        throw_error(make_error(ENOTCONN), "peer endpoint of a socket");
+    }
+    return peer;
 }
 
 int udp_socket::native_descriptor() const noexcept {

@@ -3,6 +3,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/udp_socket.hpp>
+#include <phoenix/net/when_any.hpp>
 
 #include "random_seed.hpp"
 
@@ -42,11 +43,23 @@ task<> collect(std::vector<int>* numbers, bool joins) {
 
 task<> send_numbers(endpoint to) {
     loop& here = co_await this_loop();
-    udp_socket socket(here, endpoint::any_v4(0));
+    udp_socket socket(here, endpoint::any_v4(0), {.broadcast = true});
     for (std::size_t number = 0; number < count; ++number) {
         const std::string text = std::to_string(number);
         co_await socket.send(text, to);
         co_await sleep_for(20us);
+    }
+}
+
+task<> note_refusal(endpoint to, bool& is_refused) {
+    loop& here = co_await this_loop();
+    udp_socket socket(here, endpoint::any_v4(0));
+    socket.connect(to);
+    co_await socket.send("anybody?");
+    try {
+        co_await when_any(socket.receive(), sleep_for(1s));
+    } catch (const std::system_error& error) {
+        is_refused = error.code() == std::errc::connection_refused;
     }
 }
 
@@ -63,6 +76,13 @@ struct lan {
         at_first = at_second = at_stranger = {};
         sender.here().spawn(send_numbers(to));
         all.run_for(1s);
+    }
+
+    bool refuses(const endpoint& to) {
+        bool is_refused = false;
+        sender.here().spawn(note_refusal(to, is_refused));
+        all.run_for(2s);
+        return is_refused;
     }
 
     std::vector<int> at_first;
@@ -122,6 +142,25 @@ BOOST_AUTO_TEST_CASE(a_multicast_reaches_the_members_whose_link_is_open) {
     in.send(group());
     BOOST_TEST(in.at_first.size() == 0U);
     BOOST_TEST(in.at_second.size() == count);
+}
+
+BOOST_AUTO_TEST_CASE(a_broadcast_to_the_subnet_reaches_all_machines) {
+    lan in({});
+    in.send(endpoint::ipv4("10.255.255.255", port));
+    BOOST_TEST(in.at_first.size() == count);
+    BOOST_TEST(in.at_stranger.size() == count);
+}
+
+BOOST_AUTO_TEST_CASE(only_a_machine_that_can_answer_refuses_a_datagram) {
+    lan in({});
+    BOOST_TEST(!in.refuses(in.first.address().with_port(port)));
+    in.all.kill(in.first);
+    BOOST_TEST(in.refuses(in.first.address().with_port(port)));
+    in.all.cut(in.sender, in.first);
+    BOOST_TEST(!in.refuses(in.first.address().with_port(port)));
+    in.all.lose_power(in.second);
+    BOOST_TEST(!in.refuses(in.second.address().with_port(port)));
+    BOOST_TEST(!in.refuses(endpoint::ipv4("10.0.0.99", port)));
 }
 
 BOOST_AUTO_TEST_CASE(a_paused_receiver_keeps_only_what_fits_into_its_buffer) {

@@ -1,6 +1,7 @@
 #include <phoenix/net/detail/asio/reactor.hpp>
 
 #include <phoenix/net/detail/fork_mark.hpp>
+#include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
@@ -251,7 +252,14 @@ bool asio_driver::when_readable(op& operation) {
         return done_inline(operation, result);
     }
     start(operation);
-    socket_of(operation).wait_until_ready(operation, direction::in);
+    reactor_socket& socket = socket_of(operation);
+    if (operation.kind == op_kind::recv_from && socket.was_woken_in_vain) [[unlikely]] {
+        // Asio's wait ends at once while the error queue has an entry, such as a transmit timestamp. Its receive waits
+        // for a new event, but costs a further system call.
+        socket.peek(operation, static_cast<recv_from_op&>(operation).buffers.front().first(1));
+    } else {
+        socket.wait_until_ready(operation, direction::in);
+    }
     return false;
 }
 
@@ -281,8 +289,9 @@ void asio_driver::on_result(op& operation, int result) noexcept {
     }
     if (result == 0 && operation.kind == op_kind::connect) {
         result = -socket_error(native_descriptor(*operation.target)).value();
-    } else if (result == 0 && (operation.kind == op_kind::accept || operation.kind == op_kind::recv_from)) {
+    } else if (result >= 0 && (operation.kind == op_kind::accept || operation.kind == op_kind::recv_from)) {
         result = attempt(operation);
+        socket_of(operation).was_woken_in_vain = result == -EAGAIN;
     }
     complete(operation, result);
     loop_->poll();

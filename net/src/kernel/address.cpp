@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 
 #include <netinet/in.h>
 
@@ -27,6 +28,22 @@ bool is_multicast(const endpoint& address) noexcept {
         return IN6_IS_ADDR_MULTICAST(&reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr);
     }
     return address.family() == address_family::v4 && IN_MULTICAST(bits_of(address));
+}
+
+bool is_link_local_group(const endpoint& address) noexcept {
+    if (address.family() != address_family::v6) {
+        return false;
+    }
+    const in6_addr& own = reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr;
+    return IN6_IS_ADDR_MC_NODELOCAL(&own) || IN6_IS_ADDR_MC_LINKLOCAL(&own);
+}
+
+endpoint with_interface(const endpoint& address, std::uint32_t index) noexcept {
+    if (address.family() != address_family::v6) {
+        return address;
+    }
+    const in6_addr& own = reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr;
+    return endpoint::ipv6(std::bit_cast<std::array<std::uint8_t, 16>>(own), address.port(), index);
 }
 
 std::uint32_t bits_of(const endpoint& address) noexcept {

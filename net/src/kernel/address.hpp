@@ -16,6 +16,12 @@ namespace phoenix::net::detail {
 /// True for 224.0.0.0/4 and ff00::/8.
 [[nodiscard]] bool is_multicast(const endpoint& address) noexcept;
 
+/// True for the IPv6 groups that exist once on each interface: ff01::/16 and ff02::/16, with any flags.
+[[nodiscard]] bool is_link_local_group(const endpoint& address) noexcept;
+
+/// Returns an IPv6 address with the interface `index` as its scope, and other addresses unchanged.
+[[nodiscard]] endpoint with_interface(const endpoint& address, std::uint32_t index) noexcept;
+
 /// Returns the 32 bits of an IPv4 address as a number in host byte order. Precondition: `address` is IPv4.
 [[nodiscard]] std::uint32_t bits_of(const endpoint& address) noexcept;
 

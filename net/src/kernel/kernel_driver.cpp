@@ -62,6 +62,10 @@ handle& kernel_driver::open_udp(const endpoint& local, const udp_options& option
     return attach(detail::open_udp(local, options));
 }
 
+void kernel_driver::connect_udp(handle& socket, const endpoint& peer) {
+    detail::connect_udp(native_descriptor(socket), peer);
+}
+
 void kernel_driver::set_membership(handle& socket, const endpoint& group, const std::string& interface,
                                    bool joins) {
     detail::set_membership(native_descriptor(socket), group, interface, joins);

@@ -218,11 +218,17 @@ owned_fd open_epoll() {
 owned_fd open_watcher(int fd, short events) noexcept {
     static_assert(POLLIN == int{EPOLLIN} && POLLOUT == int{EPOLLOUT});
     owned_fd watcher(::epoll_create1(EPOLL_CLOEXEC));
-    epoll_event wanted{.events = static_cast<std::uint32_t>(events), .data = {}};
+    // EPOLLET has an effect only after epoll_wait(), which clear_watcher() alone calls.
+    epoll_event wanted{.events = static_cast<std::uint32_t>(events) | EPOLLET, .data = {}};
     if (watcher && ::epoll_ctl(watcher.get(), EPOLL_CTL_ADD, fd, &wanted) != 0) {
         watcher.reset(); // succeeds, and so leaves errno as it is
     }
     return watcher;
+}
+
+std::uint32_t clear_watcher(int watcher) noexcept {
+    epoll_event found{};
+    return ::epoll_wait(watcher, &found, 1, 0) == 1 ? found.events : 0;
 }
 
 owned_fd open_listener(const endpoint& where, const listener_options& options) {

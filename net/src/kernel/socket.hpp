@@ -13,6 +13,7 @@
 #include <phoenix/net/socket_options.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <system_error>
 
@@ -58,6 +59,11 @@ void reset_on_close(int fd) noexcept;
 /// Opens an epoll instance that is readable while `fd` has one of the `events` (POLLIN, POLLOUT). It does not keep
 /// `fd` open. On failure, returns an empty object and sets errno.
 [[nodiscard]] owned_fd open_watcher(int fd, short events) noexcept;
+
+/// Makes a watcher unreadable until something new happens to its socket, and returns the events that the socket has.
+/// A socket has POLLERR as long as its error queue has an entry, such as a transmit timestamp. Only the program reads
+/// that queue, so each wait would end at once.
+std::uint32_t clear_watcher(int watcher) noexcept;
 
 /// Opens a socket, applies the options (including `options.accepted`), binds it and listens. If the path of a Unix
 /// socket exists, this function connects to the path to find out if the socket is stale. If a server is listening

@@ -29,7 +29,10 @@ bool meet(const binding& one, const binding& other) noexcept {
 }
 
 /// Returns how precisely a socket matches an address: the highest value wins, and 0 is no match.
-int closeness(const binding& who, const endpoint& to) noexcept {
+int closeness(const binding& who, const endpoint& to, const endpoint& from) noexcept {
+    if (who.peer.is_ip()) {
+        return who.local == to && who.peer == from ? 4 : 0;
+    }
     if (who.local == to) {
         return 3;
     }
@@ -47,7 +50,8 @@ int closeness(const binding& who, const endpoint& to) noexcept {
 bool port_table::is_free(node_number node, const binding& who, bool may_share) const {
     const auto found = bound_.find({node, who.local.port()});
     return found == bound_.end() || std::ranges::none_of(found->second, [&](const binding* other) {
-               const bool both_share = may_share && who.reuse_port && other->reuse_port;
+               const bool both_share = may_share && ((who.reuse_port && other->reuse_port) ||
+                                                     (who.reuse_address && other->reuse_address));
                return !both_share && meet(who, *other);
            });
 }
@@ -79,11 +83,12 @@ std::uint16_t port_table::next_outgoing(node_number node) {
     return last;
 }
 
-std::vector<binding*> port_table::receivers_at(node_number node, const endpoint& to) const {
+std::vector<binding*> port_table::receivers_at(node_number node, const endpoint& to,
+                                               const endpoint& from) const {
     std::vector<binding*> all;
     if (const auto found = bound_.find({node, to.port()}); found != bound_.end()) {
         std::ranges::copy_if(found->second, std::back_inserter(all),
-                             [&to](const binding* each) { return closeness(*each, to) > 0; });
+                             [&](const binding* each) { return closeness(*each, to, from) > 0; });
     }
     return all;
 }
@@ -101,8 +106,8 @@ std::vector<node_number> port_table::machines_at(std::uint16_t port) const {
 binding* port_table::receiver_at(node_number node, const endpoint& to, const endpoint& from) const {
     int closest = 1;
     std::vector<binding*> sharing;
-    for (binding* const each : receivers_at(node, to)) {
-        const int its = closeness(*each, to);
+    for (binding* const each : receivers_at(node, to, from)) {
+        const int its = closeness(*each, to, from);
         if (its > closest) {
             sharing.clear();
         }
@@ -111,8 +116,8 @@ binding* port_table::receiver_at(node_number node, const endpoint& to, const end
             sharing.push_back(each);
         }
     }
-    if (sharing.size() < 2) {
-        return sharing.empty() ? nullptr : sharing.front();
+    if (sharing.size() < 2 || !sharing.back()->reuse_port) {
+        return sharing.empty() ? nullptr : sharing.back();
     }
     // The choice depends only on the two endpoints, so a repeated connection request reaches the same listener, even if
     // the backlog of this listener is full.

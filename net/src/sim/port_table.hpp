@@ -1,7 +1,8 @@
 // The ports of one protocol on all simulated machines.
 //
 // As on Linux, each address has its own ports, and a wildcard socket occupies its port on all addresses. Sockets with
-// `reuse_port` can share a port. The two endpoints determine which of them receives a connection or datagram.
+// `reuse_port` can share a port. The two endpoints determine which of them receives a connection or datagram. UDP
+// sockets with `reuse_address` can share a port too, and the newest one receives. A connected socket comes first.
 #pragma once
 
 #include <phoenix/net/driver.hpp>
@@ -27,6 +28,9 @@ struct binding {
     endpoint local;
     bool reuse_port;
     bool v6_only;
+    /// Only UDP sockets set these two. `peer` has no address until the socket is connected.
+    bool reuse_address = false;
+    endpoint peer = {};
 };
 
 /// A listening port of a simulated machine.
@@ -59,8 +63,9 @@ public:
     /// Returns the socket that receives a connection or a unicast datagram; null if there is none.
     [[nodiscard]] binding* receiver_at(node_number node, const endpoint& to, const endpoint& from) const;
 
-    /// Returns all sockets whose address matches `to`.
-    [[nodiscard]] std::vector<binding*> receivers_at(node_number node, const endpoint& to) const;
+    /// Returns all sockets whose address matches `to`, except those that are connected to another peer than `from`.
+    [[nodiscard]] std::vector<binding*> receivers_at(node_number node, const endpoint& to,
+                                                     const endpoint& from) const;
 
     /// Returns the machines that have a socket on this port, in ascending order.
     [[nodiscard]] std::vector<node_number> machines_at(std::uint16_t port) const;

@@ -190,7 +190,9 @@ node_number sim_driver::node_of(const endpoint& address) const noexcept {
     if (is_here(own)) {
         return number_;
     }
-    return own.family() == address_family::v4 && bits_of(own) >> 24 == 10 ? bits_of(own) & 0xff'ffff : 0;
+    const bool is_machine =
+        own.family() == address_family::v4 && bits_of(own) >> 24 == 10 && !is_broadcast(own);
+    return is_machine ? bits_of(own) & 0xff'ffff : 0;
 }
 
 endpoint sim_driver::source_for(const endpoint& remote, std::uint16_t port) const noexcept {
@@ -241,14 +243,27 @@ handle& sim_driver::open_listener(const endpoint& local, const listener_options&
 }
 
 handle& sim_driver::open_udp(const endpoint& local, const udp_options& options) {
-    if (!is_here(local) && !net::detail::is_multicast(local)) {
+    // A machine has one interface, so the scope of an address does not matter.
+    const endpoint plain = net::detail::with_interface(unmapped(local), 0);
+    if (!is_here(plain) && !net::detail::is_multicast(plain) && !is_broadcast(plain)) {
         throw_error(make_error(EADDRNOTAVAIL), "bind " + local.to_string());
     }
-    auto made = std::make_unique<udp_handle>(*this, local, options);
+    if (net::detail::is_link_local_group(local) && local.scope() == 0 &&
+        options.multicast_interface.empty()) {
+        const std::error_code invalid = make_error(EINVAL);
+        throw_error(invalid, "bind " + local.to_string() + net::detail::hint_at_interface(local, invalid));
+    }
+    auto made = std::make_unique<udp_handle>(*this, plain, options);
     if (!around_.udp_ports().bind(number_, made->end)) {
         throw_error(make_error(EADDRINUSE), "bind " + local.to_string());
     }
     return *made.release();
+}
+
+void sim_driver::connect_udp(handle& socket, const endpoint& peer) {
+    if (const int refusal = static_cast<udp_handle&>(socket).end.connect(peer); refusal != 0) {
+        throw_error(make_error(-refusal), "connect to " + peer.to_string());
+    }
 }
 
 void sim_driver::set_membership(handle& socket, const endpoint& group, const std::string&, bool joins) {
@@ -384,7 +399,9 @@ endpoint sim_driver::local_endpoint(handle& target) {
 }
 
 endpoint sim_driver::peer_endpoint(handle& target) {
-    return static_cast<stream_handle&>(target).end->remote;
+    auto& of = static_cast<sim_handle&>(target);
+    return of.what == sim_handle::kind::udp ? static_cast<udp_handle&>(of).end.peer
+                                            : static_cast<stream_handle&>(of).end->remote;
 }
 
 void sim_driver::release(handle& target, bool reset) noexcept {

@@ -90,6 +90,7 @@ public:
     handle& open_stream(const endpoint& peer, const stream_options& options) override;
     handle& open_listener(const endpoint& local, const listener_options& options) override;
     handle& open_udp(const endpoint& local, const udp_options& options) override;
+    void connect_udp(handle& socket, const endpoint& peer) override;
     void set_membership(handle& socket, const endpoint& group, const std::string& interface,
                         bool joins) override;
     void configure(handle& connection, const stream_options& options) override;

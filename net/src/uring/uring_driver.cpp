@@ -214,6 +214,7 @@ private:
 
     [[nodiscard]] bool submit_to_stream(op& operation) noexcept;
     [[nodiscard]] bool submit_when_readable(op& operation) noexcept;
+    [[nodiscard]] int attempt_after_poll(op& operation) noexcept;
     [[nodiscard]] bool send_or_watch(send_op& operation) noexcept;
     [[nodiscard]] bool submit_when_ready(poll_op& operation) noexcept;
     /// Completes the operation once the descriptor is readable.
@@ -387,6 +388,15 @@ bool uring_driver::submit_when_readable(op& operation) noexcept {
         socket.watcher = detail::open_watcher(socket.descriptor, POLLIN);
     }
     return socket.watcher ? submit_poll(operation, socket.watcher.get()) : done_inline(operation, -errno);
+}
+
+int uring_driver::attempt_after_poll(op& operation) noexcept {
+    const int result = attempt(operation);
+    if (result == -EAGAIN) [[unlikely]] {
+        // This cannot hide an arrival, since each wait is preceded by another attempt.
+        detail::clear_watcher(static_cast<uring_handle&>(*operation.target).watcher.get());
+    }
+    return result;
 }
 
 bool uring_driver::send_or_watch(send_op& operation) noexcept {
@@ -652,7 +662,7 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
         break;
     case op_kind::accept:
     case op_kind::recv_from:
-        complete(operation, entry.res < 0 ? entry.res : attempt(operation));
+        complete(operation, entry.res < 0 ? entry.res : attempt_after_poll(operation));
         break;
     case op_kind::open_file:
         if (entry.res >= 0) {

@@ -11,6 +11,9 @@
 #include <chrono>
 #include <set>
 
+#include <linux/net_tstamp.h>
+#include <netinet/udp.h>
+
 namespace phoenix::net::conformance {
 
 namespace {
@@ -36,6 +39,18 @@ std::string error_of(Action action) {
     return "no error";
 }
 
+socket_hook hook_that_sets(int level, int option, int value) {
+    return [=](int descriptor) {
+        expect(::setsockopt(descriptor, level, option, &value, sizeof value) == 0,
+               "expected the kernel to know an option");
+    };
+}
+
+void ask_for_transmit_timestamps(int descriptor) {
+    hook_that_sets(SOL_SOCKET, SO_TIMESTAMPING,
+                   SOF_TIMESTAMPING_TX_SCHED | SOF_TIMESTAMPING_SOFTWARE)(descriptor);
+}
+
 task<> echo_sizes(endpoint local, std::size_t largest) {
     loop& here = co_await this_loop();
     udp_socket server(here, local);
@@ -46,6 +61,7 @@ task<> echo_sizes(endpoint local, std::size_t largest) {
         auto both = co_await when_all(server.receive(), client.send(data, address));
         const datagram& request = std::get<0>(both);
         BOOST_TEST((request.peer == client.local_endpoint()));
+        BOOST_TEST((request.destination == address));
         co_await server.send(request);
         const datagram answer = co_await client.receive();
         BOOST_TEST(std::ranges::equal(answer.data, data));
@@ -111,6 +127,7 @@ task<> ask_a_second_address(endpoint wildcard) {
     co_await client.send("question", asked);
     const datagram request = co_await server.receive();
     BOOST_TEST(request.peer.to_string() == client.local_endpoint().to_string());
+    BOOST_TEST(request.destination.to_string() == asked.to_string());
     co_await server.send(request);
     const datagram answer = co_await client.receive();
     BOOST_TEST(answer.peer.to_string() == asked.to_string());
@@ -193,6 +210,7 @@ task<> multicast(endpoint wildcard, endpoint group, endpoint other_group, std::s
     for (udp_socket* const each : {&first, &second}) {
         const datagram got = co_await each->receive();
         expect(text_of(got.data) == "to both", "expected each member to get the multicast");
+        expect(got.destination == group, "expected the group, found " + got.destination.to_string());
     }
     second.leave(group);
     second.leave(group);
@@ -209,16 +227,59 @@ task<> multicast(endpoint wildcard, endpoint group, endpoint other_group, std::s
     expect(text == "an answer", "expected no datagram of a group that was left, found " + text);
 }
 
-task<> broadcast() {
+task<> broadcast(endpoint local, endpoint all) {
     loop& here = co_await this_loop();
-    const endpoint all = endpoint::parse("255.255.255.255:7000");
-    udp_socket quiet(here, endpoint::any_v4(7000));
+    udp_socket quiet(here, local);
     udp_socket loud(here, endpoint::any_v4(0), {.broadcast = true});
     const std::error_code refusal = co_await code_of(quiet.send("refused", all));
     expect(refusal == std::errc::permission_denied, "expected a refusal, found " + refusal.message());
     co_await loud.send("to all", all);
-    const std::string text = co_await receive_text(quiet);
-    expect(text == "to all", "expected the broadcast, found " + text);
+    const datagram got = co_await quiet.receive();
+    expect(text_of(got.data) == "to all", "expected the broadcast, found " + text_of(got.data));
+    expect(got.destination == all, "expected the broadcast address, found " + got.destination.to_string());
+}
+
+task<> bind_to_a_group(endpoint local, endpoint group, std::string interface) {
+    loop& here = co_await this_loop();
+    udp_socket socket(here, local, {.multicast_interface = interface});
+    socket.join(group);
+    co_await socket.send("to the group", group);
+    const datagram got = co_await socket.receive();
+    expect(got.destination == group,
+           "expected " + group.to_string() + ", found " + got.destination.to_string());
+}
+
+void bind_to_groups(const driver_row& row) {
+    const auto world = row.open(loop_options());
+    const endpoint link_local = endpoint::parse("[ff02::1234]:7000");
+    const endpoint scoped =
+        endpoint::parse(row.uses_kernel ? "[ff02::1234%lan]:7000" : "[ff02::1234%2]:7000");
+    for (const char* const text : {"239.255.0.1:7000", "[ff05::11]:7000", "[ff02::1234]:7000"}) {
+        world->run(bind_to_a_group(endpoint::parse(text), endpoint::parse(text), "lan"));
+    }
+    world->run(bind_to_a_group(scoped, scoped, ""));
+    world->run(bind_to_a_group(scoped, link_local, ""));
+    world->run(bind_to_a_group(link_local, scoped, "lan"));
+    world->run(bind_to_a_group(endpoint::any_v6(7000), scoped, ""));
+    const std::string error = error_of([&] { udp_socket(world->here(), link_local); });
+    expect(error.find("needs its interface") != std::string::npos, "expected a refusal, found " + error);
+}
+
+/// The stranger has more than a batch to drop before it finds its own datagram.
+task<> join_on_two_interfaces(endpoint group) {
+    loop& here = co_await this_loop();
+    udp_socket member(here, endpoint::any_v6(7000), {.reuse_address = true, .multicast_interface = "lan"});
+    udp_socket stranger(here, endpoint::any_v6(7000), {.reuse_address = true, .multicast_interface = "lo"});
+    member.join(group);
+    stranger.join(group);
+    for (int left = 70; left > 0; --left) {
+        co_await member.send("on the LAN", group);
+        co_await receive_once(member);
+    }
+    const endpoint newest = endpoint::loopback_v6(7000);
+    co_await member.send("unicast", newest);
+    const std::string text = co_await receive_text(stranger);
+    expect(text == "unicast", "expected no multicast of another interface, found " + text);
 }
 
 void use_groups(const driver_row& row, const std::string& interface) {
@@ -227,22 +288,166 @@ void use_groups(const driver_row& row, const std::string& interface) {
     world->run(multicast(at("0.0.0.0:7000"), at("239.255.0.1:7000"), at("239.255.0.2:7000"), interface));
     world->run(multicast(at("[::]:7000"), at("[ff05::11]:7000"), at("[ff05::12]:7000"), interface));
     world->run(multicast(at("[::]:7000"), at("239.255.0.1:7000"), at("239.255.0.2:7000"), interface));
-    world->run(broadcast());
+    const endpoint subnet = at(row.uses_kernel ? "10.9.0.255:7000" : "10.255.255.255:7000");
+    for (const endpoint& all : {at("255.255.255.255:7000"), at("127.255.255.255:7000"), subnet}) {
+        world->run(broadcast(endpoint::any_v4(7000), all));
+        world->run(broadcast(all, all));
+    }
 }
 
 /// The link is slow, so the socket's buffer is soon full.
-task<> fill_the_send_buffer() {
+task<> fill_the_send_buffer(socket_hook prepare) {
     loop& here = co_await this_loop();
-    udp_socket socket(here, endpoint::any_v4(0), {.send_buffer_bytes = 4096});
+    udp_socket socket(here, endpoint::any_v4(0), {.send_buffer_bytes = 4096, .prepare = prepare});
     const std::vector<std::byte> data(1000);
     const datagram one{data, endpoint::parse("239.255.0.1:7000")};
     const std::vector<datagram> few(12, one);
     const std::vector<datagram> many(10'000, one);
     const monotonic_time began = here.backend().now();
+    const std::uint64_t operations = here.statistics().operations;
     co_await when_all(socket.send(few), socket.send(few));
+    expect(here.statistics().operations - operations < 300, "expected the senders to sleep while they wait");
     expect(here.backend().now() - began > 50ms, "expected the senders to wait for the link");
     const auto both = co_await when_all(code_of(socket.send(many)), close_later(socket));
     expect(std::get<0>(both) == errc::closed, "expected errc::closed, found " + std::get<0>(both).message());
+}
+
+task<> talk_to_one_peer(endpoint local, endpoint loopback) {
+    loop& here = co_await this_loop();
+    udp_socket server(here, loopback);
+    udp_socket stranger(here, loopback);
+    udp_socket client(here, local);
+    const std::error_code no_peer = co_await code_of(client.send("to nobody"));
+    check_code(no_peer, std::errc::destination_address_required);
+    BOOST_TEST(error_of([&] { static_cast<void>(client.peer_endpoint()); }).find("not connected") !=
+               std::string::npos);
+    BOOST_TEST(error_of([&] { client.connect(loopback); }).find("expected a port") != std::string::npos);
+
+    client.connect(server.local_endpoint());
+    const endpoint own = client.local_endpoint();
+    BOOST_TEST((own.with_port(0) == loopback));
+    BOOST_TEST((client.peer_endpoint() == server.local_endpoint()));
+    BOOST_TEST(error_of([&] { client.connect(own); }).find("already connected") != std::string::npos);
+    co_await stranger.send("forged", own);
+    co_await client.send("question");
+    const datagram request = co_await server.receive();
+    co_await server.send(request);
+    const datagram answer = co_await client.receive();
+    BOOST_TEST(text_of(answer.data) == "question");
+    BOOST_TEST((answer.destination == own));
+    co_await client.send(answer);
+    co_await receive_once(server);
+}
+
+task<> send_until_refused(udp_socket& socket) {
+    for (;;) {
+        co_await socket.send("anybody?");
+        co_await sleep_for(1ms);
+    }
+}
+
+/// `holder` keeps other programs from taking the port. It is connected elsewhere, so the port is closed for the client.
+task<> ask_a_closed_port(endpoint loopback) {
+    loop& here = co_await this_loop();
+    udp_socket client(here, loopback);
+    udp_socket holder(here, loopback);
+    const endpoint closed = holder.local_endpoint();
+    holder.connect(closed);
+    client.connect(closed);
+    const auto both = co_await when_all(code_of(receive_once(client)), send_after(client, closed, 3));
+    check_code(std::get<0>(both), std::errc::connection_refused);
+    std::error_code refusal = co_await code_of(send_until_refused(client));
+    check_code(refusal, std::errc::connection_refused);
+    co_await client.send("anybody?");
+    refusal = co_await code_of(receive_once(client));
+    check_code(refusal, std::errc::connection_refused);
+
+    const endpoint own = client.local_endpoint();
+    co_await holder.send("still usable", own);
+    const std::string text = co_await receive_text(client);
+    BOOST_TEST(text == "still usable");
+}
+
+task<> share_a_port() {
+    loop& here = co_await this_loop();
+    udp_socket client(here, endpoint::loopback_v4(0));
+    const endpoint shared = endpoint::loopback_v4(7000);
+    udp_socket connected(here, shared, {.reuse_address = true});
+    connected.connect(client.local_endpoint());
+    const udp_socket older(here, shared, {.reuse_address = true});
+    udp_socket newest(here, shared, {.reuse_address = true});
+    const std::string error = error_of([&] { udp_socket(here, shared, {.reuse_port = true}); });
+    expect(error.find("address in use") != std::string::npos, "expected a refusal, found " + error);
+    co_await client.send("to the connected one", shared);
+    co_await receive_once(connected);
+    // The wildcard address stands for the machine itself.
+    const endpoint wildcard = endpoint::any_v4(shared.port());
+    for (int left = 10; left > 0; --left) {
+        udp_socket other(here, endpoint::any_v4(0));
+        co_await other.send("to the newest one", wildcard);
+        co_await receive_once(newest);
+    }
+}
+
+/// Checks that a receive sleeps although the error queue has an entry, and leaves that entry to the program.
+task<> idle_with_an_error_queue(udp_socket& socket) {
+    loop& here = co_await this_loop();
+    const endpoint own = socket.local_endpoint();
+    for (int round = 0; round < 3; ++round) {
+        const std::uint64_t operations = here.statistics().operations;
+        const bool has_received = co_await receive_within(socket, 100);
+        BOOST_TEST(!has_received);
+        BOOST_TEST(here.statistics().operations - operations < 10U);
+        co_await when_all(receive_once(socket), send_after(socket, own, 10));
+    }
+    msghdr entry{};
+    BOOST_TEST(::recvmsg(socket.native_descriptor(), &entry, MSG_ERRQUEUE) >= 0);
+}
+
+task<> idle_with_timestamps() {
+    loop& here = co_await this_loop();
+    udp_socket socket(here, endpoint::loopback_v4(0), {.prepare = &ask_for_transmit_timestamps});
+    const endpoint own = socket.local_endpoint();
+    co_await socket.send("stamped", own);
+    co_await receive_once(socket);
+    co_await idle_with_an_error_queue(socket);
+}
+
+task<> idle_after_a_reported_error() {
+    loop& here = co_await this_loop();
+    udp_socket socket(here, endpoint::loopback_v4(0), {.prepare = hook_that_sets(IPPROTO_IP, IP_RECVERR, 1)});
+    const endpoint closed = endpoint::ipv4("127.0.0.2", socket.local_endpoint().port());
+    co_await socket.send("anybody?", closed);
+    const std::error_code refusal = co_await code_of(receive_once(socket));
+    check_code(refusal, std::errc::connection_refused);
+    co_await idle_with_an_error_queue(socket);
+}
+
+task<> receive_segments() {
+    loop& here = co_await this_loop();
+    udp_socket receiver(here, endpoint::loopback_v4(0), {.prepare = hook_that_sets(IPPROTO_UDP, UDP_GRO, 1)});
+    udp_socket sender(here, endpoint::loopback_v4(0),
+                      {.prepare = hook_that_sets(IPPROTO_UDP, UDP_SEGMENT, 100)});
+    const endpoint address = receiver.local_endpoint();
+    const std::vector<std::byte> data(1000);
+    co_await sender.send(data, address);
+    for (std::size_t received = 0; received < data.size();) {
+        const datagram got = co_await receiver.receive();
+        BOOST_TEST(got.data.size() == 100U);
+        received += got.data.size();
+    }
+}
+
+/// Runs a test in the simulator, or else in a child process that has the interface "lan".
+void on_a_lan(const driver_row& row, const std::function<void()>& test) {
+    if (!row.uses_kernel) {
+        test();
+        return;
+    }
+    BOOST_TEST(in_child([&] {
+                   enter_own_lan("pfifo");
+                   test();
+               }) == "");
 }
 
 } // namespace
@@ -281,20 +486,53 @@ CONFORMANCE_CASE(a_flood_of_datagrams_does_not_block_the_loop, needs_nothing) {
 }
 
 CONFORMANCE_CASE(multicasts_and_broadcasts_reach_only_their_receivers, needs_v6 | needs_own_lan) {
-    if (!row.uses_kernel) {
-        use_groups(row, "");
-    } else {
-        BOOST_TEST(in_child([&] {
-                       enter_own_lan("pfifo");
-                       use_groups(row, "lan");
-                   }) == "");
+    on_a_lan(row, [&] { use_groups(row, row.uses_kernel ? "lan" : ""); });
+}
+
+CONFORMANCE_CASE(a_socket_can_be_bound_to_its_group, needs_v6 | needs_own_lan) {
+    on_a_lan(row, [&] { bind_to_groups(row); });
+}
+
+CONFORMANCE_CASE(a_group_is_received_only_on_its_interface, needs_kernel | needs_v6 | needs_own_lan) {
+    on_a_lan(row, [&] {
+        for (const char* const group : {"239.255.0.1:7000", "[ff05::11]:7000", "[ff02::1234]:7000"}) {
+            row.open(loop_options())->run(join_on_two_interfaces(endpoint::parse(group)));
+        }
+    });
+}
+
+CONFORMANCE_CASE(a_shared_port_prefers_a_connected_socket_and_then_the_newest, needs_own_lan) {
+    on_a_lan(row, [&] { row.open(loop_options())->run(share_a_port()); });
+}
+
+CONFORMANCE_CASE(a_connected_udp_socket_talks_only_to_its_peer, needs_v6) {
+    const auto world = row.open(loop_options());
+    for (const endpoint& loopback : {endpoint::loopback_v4(0), endpoint::loopback_v6(0)}) {
+        world->run(talk_to_one_peer(loopback, loopback));
+        world->run(talk_to_one_peer(endpoint::any_v6(0), loopback));
     }
+    world->run(talk_to_one_peer(endpoint::any_v4(0), endpoint::loopback_v4(0)));
+}
+
+CONFORMANCE_CASE(a_closed_port_refuses_a_connected_udp_socket, needs_v6) {
+    row.open(loop_options())->run(ask_a_closed_port(endpoint::loopback_v4(0)));
+    row.open(loop_options())->run(ask_a_closed_port(endpoint::loopback_v6(0)));
+}
+
+CONFORMANCE_CASE(an_unread_error_queue_does_not_make_a_receive_spin, needs_kernel) {
+    row.open(loop_options())->run(idle_with_timestamps());
+    row.open(loop_options())->run(idle_after_a_reported_error());
+}
+
+CONFORMANCE_CASE(datagrams_are_not_joined_by_receive_offload, needs_kernel) {
+    row.open(loop_options())->run(receive_segments());
 }
 
 CONFORMANCE_CASE(senders_wait_while_the_send_buffer_is_full, needs_kernel | needs_own_lan) {
     BOOST_TEST(in_child([&] {
                    enter_own_lan("tbf rate 1mbit burst 2k limit 1m");
-                   row.open(loop_options())->run(fill_the_send_buffer());
+                   row.open(loop_options())->run(fill_the_send_buffer({}));
+                   row.open(loop_options())->run(fill_the_send_buffer(&ask_for_transmit_timestamps));
                }) == "");
 }
 

@@ -276,6 +276,9 @@ public:
     /// Opens a UDP socket at `local`. Throws std::system_error.
     virtual handle& open_udp(const endpoint& local, const udp_options& options) = 0;
 
+    /// Connects a UDP socket, which takes no time. Throws std::system_error.
+    virtual void connect_udp(handle& socket, const endpoint& peer) = 0;
+
     /// Makes a UDP socket join or leave a multicast group. Throws std::system_error.
     virtual void set_membership(handle& socket, const endpoint& group, const std::string& interface,
                                 bool joins) = 0;

@@ -102,11 +102,13 @@ struct udp_options {
     /// Allows sending to broadcast addresses (SO_BROADCAST).
     bool broadcast = false;
     /// The name of the interface on which groups are joined and multicasts are sent, such as "eth0". If it is empty,
-    /// the kernel takes the interface of the route to the group, usually that of the default route.
+    /// the kernel takes the interface of the route to the group, usually that of the default route. A socket that is
+    /// bound to a link-local IPv6 group needs this option, or an address like [ff02::1234%eth0]:7000.
     std::string multicast_interface = {};
     /// The hop limit (TTL) of multicasts; 1 to 255. With 1, they stay in the local network.
     int multicast_hops = 1;
-    /// If this enables IP_RECVERR, the program must read the error queue whenever a receive has thrown an error.
+    /// If this enables IP_RECVERR or transmit timestamps, the program must read the error queue (MSG_ERRQUEUE), whose
+    /// entries take room in the receive buffer. UDP_GRO is switched off again, since it would join datagrams.
     socket_hook prepare = {};
 
     /// Throws like stream_options::validate.

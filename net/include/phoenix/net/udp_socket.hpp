@@ -6,6 +6,11 @@
 //       co_await socket.send(batch);                   // an echo: each datagram goes back to its peer
 //   }
 //
+//   udp_socket client(co_await this_loop(), endpoint::any_v6(0));
+//   client.connect(server);
+//   co_await client.send("question");
+//   const datagram answer = co_await client.receive(); // throws ECONNREFUSED if the server's port is closed
+//
 // Datagrams may be lost, repeated and reordered, and anybody can forge their sender. One coroutine at a time may
 // receive; any number may send. A cancelled receive loses no datagram. A socket must not outlive its loop, and is used
 // only on the loop's thread.
@@ -46,6 +51,17 @@ public:
 
     ~udp_socket() { close(); }
 
+    /// Makes the socket receive only from `peer`, apart from datagrams that have arrived already. Sends nothing. A
+    /// socket at a wildcard address gets the address that leads to `peer`, and so no longer receives multicasts.
+    ///
+    /// If the peer's machine reports that the port is closed, the next receive or send fails with ECONNREFUSED, once.
+    /// Such a send has not sent its datagram. The socket stays usable. Reports can be lost, so a client still needs a
+    /// timeout.
+    ///
+    /// Throws errc::invalid_endpoint if `peer` has no port or is of a family that the socket cannot reach, EISCONN if
+    /// the socket is connected already, and errors of the route, such as ENETUNREACH.
+    void connect(const endpoint& peer);
+
     /// Waits for a datagram. Its data is valid until the next receive begins, or until the socket is closed. One system
     /// call fetches up to 32 datagrams, also for this function. Throws errc::canceled or errc::closed. On io_uring, the
     /// first wait needs a further descriptor, and can throw EMFILE.
@@ -62,14 +78,19 @@ public:
     /// If the kernel refuses a datagram, the others are still sent, and the first error is thrown afterwards: EMSGSIZE,
     /// ENETUNREACH, or EINVAL for port 0, for example. The socket stays usable, so a server should catch these errors.
     /// After errc::canceled or errc::closed, only the first few datagrams may have been sent.
+    ///
+    /// Only a connected socket may leave out the peer; others get EDESTADDRREQ.
     [[nodiscard]] task<> send(std::span<const datagram> batch);
     [[nodiscard]] task<> send(datagram one);
-    [[nodiscard]] task<> send(std::span<const std::byte> data, const endpoint& peer);
-    [[nodiscard]] task<> send(std::string_view text, const endpoint& peer);
+    [[nodiscard]] task<> send(std::span<const std::byte> data, const endpoint& peer = {});
+    [[nodiscard]] task<> send(std::string_view text, const endpoint& peer = {});
 
     /// Makes the socket receive what is sent to a multicast group, also from this machine. `group` must have the
     /// socket's port, and the socket must be bound to a wildcard address or to `group`. Sending to a group needs no
     /// join. A repeated join or leave has no effect. Throws std::system_error.
+    ///
+    /// The socket gets the group only from the interface on which it has joined: that of "[ff02::1234%eth0]:7000", or
+    /// else udp_options::multicast_interface. leave() may drop the group's datagrams that were not received yet.
     void join(const endpoint& group);
     void leave(const endpoint& group);
 
@@ -85,7 +106,10 @@ public:
     /// Throws errc::closed if the socket is not open.
     [[nodiscard]] endpoint local_endpoint() const;
 
-    /// The kernel's descriptor, or -1 if there is none.
+    /// Throws errc::closed if the socket is not open, and ENOTCONN if it is not connected.
+    [[nodiscard]] endpoint peer_endpoint() const;
+
+    /// The kernel's descriptor, or -1 if there is none. Set options with udp_options::prepare instead.
     [[nodiscard]] int native_descriptor() const noexcept;
 
 private:

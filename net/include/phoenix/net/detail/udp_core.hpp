@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/datagram.hpp>
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/detail/bound_source.hpp>
 #include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/event.hpp>
@@ -20,6 +21,9 @@ public:
 
     [[nodiscard]] const udp_options& options() const noexcept { return options_; }
 
+    /// Joins or leaves a group. Throws std::system_error.
+    void set_membership(const endpoint& group, bool joins);
+
     /// Waits until abandon() is called.
     [[nodiscard]] event::awaiter until_closed() noexcept { return closed_.wait(); }
 
@@ -27,6 +31,11 @@ public:
 
     /// Returns 1 to `most` datagrams, or throws the error of the receive. Precondition: is_ready().
     [[nodiscard]] std::span<const datagram> take(std::size_t most);
+
+    /// The peer of a connected socket; otherwise no address.
+    endpoint peer;
+    /// The watcher that senders wait for (see watch_for_room). Empty until the send buffer is full for the first time.
+    owned_fd room_watcher;
 
 private:
     ~udp_core() override = default;

@@ -48,6 +48,11 @@ public:
                               handler_for(operation, direction::in));
     }
 
+    void peek(op& operation, std::span<std::byte> buffer) override {
+        socket_.async_receive(typename traits::mutable_buffer(buffer.data(), buffer.size()),
+                              socket_type::message_peek, handler_for(operation, direction::in));
+    }
+
     void send(op& operation, std::span<const std::byte> data) override {
         socket_.async_send(typename traits::const_buffer(data.data(), data.size()),
                            handler_for(operation, direction::out));

@@ -31,10 +31,15 @@ public:
     enum class direction { in, out };
 
     virtual void receive(op& operation, std::span<std::byte> buffer) = 0;
+    /// Like receive(), but leaves the data in the socket.
+    virtual void peek(op& operation, std::span<std::byte> buffer) = 0;
     virtual void send(op& operation, std::span<const std::byte> data) = 0;
     virtual void wait_until_ready(op& operation, direction which) = 0;
     virtual void cancel(direction which) noexcept = 0;
     virtual void close() noexcept = 0;
+
+    /// True if the last wait for input ended although there was none. Set by the driver.
+    bool was_woken_in_vain = false;
 };
 
 /// The calls that a reactor makes, on the thread that runs its io_context.
