@@ -134,8 +134,8 @@ private:
     const std::unique_ptr<reactor> reactor_;
     // Set only if the reactor owns its io_context.
     std::optional<fork_mark> mark_;
-    // Asio must not see the descriptors of poll_ops. It would make them nonblocking, also for other processes that share
-    // a terminal or pipe. And epoll would refuse a descriptor that the program's Asio uses.
+    // Asio must not see the descriptors of poll_ops. It would make them nonblocking, also for other processes that
+    // share a terminal or pipe. And epoll would refuse a descriptor that the program's Asio uses.
     std::optional<poll_set> polls_;
     // The reactor's wait for the epoll instance of `polls_`. It is pending if `polls_` has an operation or `last_poll_`
     // is set, and only then: it keeps the host's run() from returning.
