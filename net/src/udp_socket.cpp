@@ -2,6 +2,7 @@
 
 #include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "kernel/address.hpp"
@@ -110,9 +111,13 @@ task<> udp_socket::send(std::span<const datagram> batch) {
             detail::udp_core& core = opened(core_);
             detail::watch_for_room(core.room_watcher, native_descriptor());
             // A wait for a closed descriptor might never end.
-            co_await when_any(core.until_closed(), readable(core.room_watcher.get()));
+            const auto woken =
+                co_await as_result(when_any(core.until_closed(), readable(core.room_watcher.get())));
+            if (!woken) {
+                co_return co_await detail::fail_with(detail::failure_of(woken));
+            }
         } else if (result == -ECANCELED) {
-            throw_error(errc::canceled, "send a datagram");
+            co_return co_await detail::fail_with(errc::canceled, "send a datagram");
         } else {
             // One bad address must not cost the other peers their datagrams. A close would have freed received ones.
             opened(core_);
@@ -126,13 +131,13 @@ task<> udp_socket::send(std::span<const datagram> batch) {
         }
     }
     if (refusal) {
-        throw_error(refusal, refused);
+        co_return co_await detail::fail_with(refusal, refused);
     }
 }
 
 task<> udp_socket::send(datagram one) {
     const std::span<const datagram> batch(&one, 1);
-    co_await send(batch);
+    co_return co_await detail::pass_on(send(batch));
 }
 
 task<> udp_socket::send(std::span<const std::byte> data, const endpoint& peer) {

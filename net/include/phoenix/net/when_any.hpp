@@ -6,7 +6,8 @@
 // The tasks start in order. If one ends immediately, the later ones never start. `co_await` waits until all started
 // tasks have ended. It then returns the result of the task that ended first, or throws that task's exception. The other
 // tasks' results are dropped, along with any data that they consumed. But a cancelled read_some(), receive() or
-// accept() has consumed nothing, even if it was ready to complete (see docs/guides/networking.md).
+// accept() has consumed nothing, even if it was ready to complete (see docs/guides/networking.md). Such a loser costs no
+// exception. A task of your own costs one, since its co_await throws errc::canceled.
 //
 // Results have the same types as with when_all. An argument that is not a task, such as peer.read_some(),
 // must be created in the expression that awaits when_any.
@@ -50,7 +51,9 @@ task<std::variant<detail::stored<Values>...>> when_any(task<Values>... works) {
     detail::gathering any(detail::gathering::goal::any);
     std::apply([&any](auto&... each) { (any.add(each.member()), ...); }, members);
     co_await any;
-    detail::rethrow_failure(any);
+    if (any.has_failed()) [[unlikely]] {
+        co_return any.take_failure();
+    }
     co_return detail::take_winner<result_type>(members, any.winner());
 }
 
@@ -73,7 +76,9 @@ task<std::pair<std::size_t, detail::stored<T>>> when_any(std::vector<task<T>> wo
         any.add(members.emplace_back(std::move(work), here).member());
     }
     co_await any;
-    detail::rethrow_failure(any);
+    if (any.has_failed()) [[unlikely]] {
+        co_return any.take_failure();
+    }
     const std::size_t winner = any.winner();
     co_return std::pair<std::size_t, detail::stored<T>>(
         winner, detail::take_stored(members[winner].member().result()));

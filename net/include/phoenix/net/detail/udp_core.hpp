@@ -32,6 +32,12 @@ public:
     /// Returns 1 to `most` datagrams, or throws the error of the receive. Precondition: is_ready().
     [[nodiscard]] std::span<const datagram> take(std::size_t most);
 
+    /// True if take() would throw. Precondition: is_ready().
+    [[nodiscard]] bool has_failed() const noexcept { return unread_.empty(); }
+
+    /// Like take(), but returns the error. Precondition: has_failed().
+    [[nodiscard]] failure take_failure() noexcept;
+
     /// The peer of a connected socket; otherwise no address.
     endpoint peer;
     /// The watcher that senders wait for (see watch_for_room). Empty until the send buffer is full for the first time.
