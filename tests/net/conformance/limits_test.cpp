@@ -169,7 +169,7 @@ task<> wait_without_descriptors() {
     while (::write(ends[0], page.data(), page.size()) > 0) {
     }
     descriptor_famine famine;
-    co_await when_all(readable(ends[0]), writable(ends[0]), serve_both_directions(ends[1]));
+    co_await when_all(readable(ends[0]), net::writable(ends[0]), serve_both_directions(ends[1]));
     famine.end();
 }
 

@@ -368,7 +368,7 @@ task<> ask_a_closed_port(endpoint loopback) {
     BOOST_TEST(text == "still usable");
 }
 
-task<> share_a_port() {
+task<> share_a_udp_port() {
     loop& here = co_await this_loop();
     udp_socket client(here, endpoint::loopback_v4(0));
     const endpoint shared = endpoint::loopback_v4(7000);
@@ -502,7 +502,7 @@ CONFORMANCE_CASE(a_group_is_received_only_on_its_interface, needs_kernel | needs
 }
 
 CONFORMANCE_CASE(a_shared_port_prefers_a_connected_socket_and_then_the_newest, needs_own_lan) {
-    on_a_lan(row, [&] { row.open(loop_options())->run(share_a_port()); });
+    on_a_lan(row, [&] { row.open(loop_options())->run(share_a_udp_port()); });
 }
 
 CONFORMANCE_CASE(a_connected_udp_socket_talks_only_to_its_peer, needs_v6) {
