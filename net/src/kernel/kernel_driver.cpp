@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <utility>
 
-#include <poll.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -61,6 +60,10 @@ handle& kernel_driver::open_listener(const endpoint& local, const listener_optio
 
 handle& kernel_driver::open_udp(const endpoint& local, const udp_options& options) {
     return attach(detail::open_udp(local, options));
+}
+
+void kernel_driver::connect_udp(handle& socket, const endpoint& peer) {
+    detail::connect_udp(native_descriptor(socket), peer);
 }
 
 void kernel_driver::set_membership(handle& socket, const endpoint& group, const std::string& interface,
@@ -133,25 +136,6 @@ int kernel_driver::attempt(op& operation) noexcept {
     } catch (const std::system_error& refused) {
         return -refused.code().value();
     }
-}
-
-int kernel_driver::watch(poll_op& operation) noexcept {
-    pollfd asked{.fd = operation.descriptor, .events = operation.events, .revents = 0};
-    // This also answers for regular files, which epoll refuses.
-    if (::poll(&asked, 1, 0) > 0) {
-        return (asked.revents & POLLNVAL) != 0 ? -EBADF : 0;
-    }
-    owned_fd watcher = open_watcher(operation.descriptor, operation.events);
-    if (!watcher) {
-        return -errno;
-    }
-    try {
-        operation.target = &attach(std::move(watcher));
-    } catch (const std::system_error& refused) {
-        return -refused.code().value();
-    }
-    operation.target->released = true;
-    return -EAGAIN;
 }
 
 bool kernel_driver::submit_to_threads(file_op& operation) noexcept {

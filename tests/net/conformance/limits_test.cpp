@@ -1,4 +1,5 @@
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -14,6 +15,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <exception>
@@ -151,18 +153,44 @@ task<> run_out_while_accepting() {
     expect(accepted.is_open(), "expected the waiting client's connection");
 }
 
+task<> serve_both_directions(int peer) {
+    co_await turns(3);
+    std::array<char, 4096> page{};
+    while (::read(peer, page.data(), page.size()) > 0) {
+    }
+    co_await turns(3);
+    expect(::write(peer, "x", 1) == 1, "expected room for a byte");
+}
+
+task<> wait_without_descriptors() {
+    std::array<int, 2> ends{};
+    expect(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()) == 0, "expected two sockets");
+    const std::array<char, 4096> page{};
+    while (::write(ends[0], page.data(), page.size()) > 0) {
+    }
+    descriptor_famine famine;
+    co_await when_all(readable(ends[0]), net::writable(ends[0]), serve_both_directions(ends[1]));
+    famine.end();
+}
+
 task<> look_up(std::string host, std::vector<endpoint>& found) {
     found = co_await resolve(host, 4711);
 }
 
-task<> look_up_silent() {
+task<> look_up_silent(int number) {
+    const std::string host = "nobody-answers-" + std::to_string(number) + ".example";
     std::vector<endpoint> found;
-    co_await look_up("nobody-answers.example", found);
+    co_await look_up(host, found);
 }
 
 task<> look_up_beside_silent(scope& others) {
-    others.spawn(look_up_silent());
-    others.spawn(look_up_silent());
+    for (int number = 0; number < 20; ++number) {
+        others.spawn(look_up_silent(number));
+    }
+    // Retries of names that nobody waits for any more.
+    for (int retry = 0; retry < 400; ++retry) {
+        co_await when_any(look_up_silent(20 + retry % 10), turns(1));
+    }
     co_await sleep_for(std::chrono::milliseconds(50));
     std::vector<endpoint> found;
     co_await with_deadline(look_up("localhost", found), std::chrono::seconds(2));
@@ -193,6 +221,19 @@ task<> look_up_several() {
     }
     co_await when_all(std::move(lookups));
     BOOST_TEST(std::ranges::none_of(found, [](const auto& each) { return each.empty(); }));
+}
+
+task<> look_up_at_port(std::uint16_t port) {
+    const std::vector<endpoint> found = co_await resolve("localhost", port);
+    BOOST_TEST(found.at(0).port() == port);
+}
+
+task<> give_up_at_once() {
+    co_await when_any(look_up_at_port(2), turns(0));
+}
+
+task<> share_a_lookup() {
+    co_await when_all(look_up_at_port(1), give_up_at_once(), look_up_at_port(3));
 }
 
 task<> cancel_lookups() {
@@ -247,6 +288,16 @@ CONFORMANCE_CASE(a_pending_accept_fails_if_no_descriptor_is_free, needs_kernel) 
                }) == "");
 }
 
+CONFORMANCE_CASE(a_wait_for_a_descriptor_needs_no_free_descriptor, needs_kernel) {
+    if (looks_through_pipes) {
+        return;
+    }
+    BOOST_TEST(in_child([&row] {
+                   allow_few_descriptors();
+                   row.open(loop_options())->run(wait_without_descriptors());
+               }) == "");
+}
+
 CONFORMANCE_CASE(a_closed_file_frees_its_descriptor_for_the_next_open, needs_kernel | needs_files) {
     BOOST_TEST(in_child([&row] {
                    allow_few_descriptors();
@@ -258,6 +309,7 @@ CONFORMANCE_CASE(localhost_and_numeric_addresses_are_resolved, needs_kernel) {
     const auto world = row.open(loop_options());
     world->run(look_up_known());
     world->run(look_up_several());
+    world->run(share_a_lookup());
 }
 
 CONFORMANCE_CASE(resolving_an_unknown_name_fails, needs_kernel | needs_own_network) {

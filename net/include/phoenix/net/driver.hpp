@@ -172,7 +172,7 @@ public:
     const endpoint peer;
 };
 
-/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. The driver sets `target`.
+/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. It has no `target`.
 class poll_op : public op {
 public:
     poll_op(function completed, int descriptor, short events) noexcept
@@ -275,6 +275,9 @@ public:
 
     /// Opens a UDP socket at `local`. Throws std::system_error.
     virtual handle& open_udp(const endpoint& local, const udp_options& options) = 0;
+
+    /// Connects a UDP socket, which takes no time. Throws std::system_error.
+    virtual void connect_udp(handle& socket, const endpoint& peer) = 0;
 
     /// Makes a UDP socket join or leave a multicast group. Throws std::system_error.
     virtual void set_membership(handle& socket, const endpoint& group, const std::string& interface,

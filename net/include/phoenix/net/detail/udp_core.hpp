@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/datagram.hpp>
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/detail/bound_source.hpp>
 #include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/event.hpp>
@@ -20,6 +21,9 @@ public:
 
     [[nodiscard]] const udp_options& options() const noexcept { return options_; }
 
+    /// Joins or leaves a group. Throws std::system_error.
+    void set_membership(const endpoint& group, bool joins);
+
     /// Waits until abandon() is called.
     [[nodiscard]] event::awaiter until_closed() noexcept { return closed_.wait(); }
 
@@ -33,6 +37,11 @@ public:
 
     /// Like take(), but returns the error. Precondition: has_failed().
     [[nodiscard]] failure take_failure() noexcept;
+
+    /// The peer of a connected socket; otherwise no address.
+    endpoint peer;
+    /// The watcher that senders wait for (see watch_for_room). Empty until the send buffer is full for the first time.
+    owned_fd room_watcher;
 
 private:
     ~udp_core() override = default;
