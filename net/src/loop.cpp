@@ -17,12 +17,9 @@ namespace phoenix::net {
 
 namespace {
 
-// Maximum number of ready coroutines that one round of work() runs before it sends output. Higher values increase
-// latency, and lower values reduce throughput.
-constexpr int ready_batch = 1024;
-
-// Maximum number of rounds before the driver looks for new events.
-constexpr int work_rounds = 4;
+// Maximum number of rounds for which overdue timers wait. Input needs two rounds to reach its reader, and one for each
+// task that passes it on. Without a limit, one busy socket would stop the timers.
+constexpr int catch_up_rounds_max = 16;
 
 constexpr std::size_t kept_write_blocks = 256;
 
@@ -159,7 +156,7 @@ void loop::run_main(start_function start, void* branch, strand& main) {
         for (int i = 0; i < 2; ++i) {
             next_turn_polls_ = true;
             wait();
-            work();
+            finish_turn();
         }
         // Spawned tasks may have called stop() in these turns.
     } while (stop_requested_.load() || (main_was_stopped_ && !roots_.empty()));
@@ -176,24 +173,54 @@ void loop::run_main(start_function start, void* branch, strand& main) {
 }
 
 void loop::drive(bool (*is_over)(const void*), const void* subject) {
-    work();
+    finish_turn();
     while (!is_over(subject)) {
         wait();
+        finish_turn();
+    }
+}
+
+void loop::finish_turn() {
+    work();
+    while (is_collecting_) [[unlikely]] {
+        driver_->turn(monotonic_time::min());
         work();
     }
 }
 
 void loop::work() noexcept {
-    // A send of gathered output may finish immediately. Coroutines that wait for it then continue in the next round.
-    for (int round = 0; round < work_rounds; ++round) {
-        run_ready();
-        while (!end_of_turn_.empty()) {
-            end_of_turn_.pop().run();
-        }
-        if (ready_.empty()) {
+    if (overdue_at_) [[unlikely]] {
+        catch_up();
+        if (is_collecting_) {
             return;
         }
     }
+    do {
+        run_round();
+        if (ready_.empty() || inline_budget_ == 0) {
+            // A send of gathered output may finish immediately, and wake coroutines for another round.
+            while (!end_of_turn_.empty()) {
+                end_of_turn_.pop().run();
+            }
+        }
+    } while (!ready_.empty() && inline_budget_ > 0);
+}
+
+void loop::catch_up() noexcept {
+    for (; catch_up_rounds_ > 0; --catch_up_rounds_) {
+        if (!is_collecting_ && std::exchange(expects_input_, false)) {
+            is_collecting_ = !driver_->collect_input();
+        }
+        if (is_collecting_) {
+            return;
+        }
+        if (ready_.empty()) {
+            break;
+        }
+        run_round();
+    }
+    inline_budget_ = options_.inline_budget;
+    timers_.expire(*std::exchange(overdue_at_, std::nullopt));
 }
 
 void loop::give_up_where_lost() noexcept {
@@ -245,18 +272,27 @@ bool loop::poll_busily(monotonic_time deadline) {
 
 void loop::begin_turn() noexcept {
     PHOENIX_ASSERT(polling_, "a turn begins inside run() or poll()");
-    next_turn_polls_ = false;
     now_is_fresh_ = false;
-    inline_budget_ = options_.inline_budget;
+    // A hosted loop gets here again if its turn was interrupted by the collection of input.
+    if (!overdue_at_) [[likely]] {
+        next_turn_polls_ = false;
+        if (!timers_.empty() && (gave_up_ || timers_.next_deadline() <= now())) {
+            // The clock is read before the input is collected, since the thread may stand still at any point. The
+            // budget is renewed only when the timers fire, so that a busy task does not delay them by a second budget.
+            overdue_at_ = gave_up_ ? no_deadline : now();
+            timers_.close_at(*overdue_at_);
+            catch_up_rounds_ = catch_up_rounds_max;
+            expects_input_ = true;
+        } else {
+            inline_budget_ = options_.inline_budget;
+        }
+    }
     if (stop_requested_.load(std::memory_order_relaxed)) [[unlikely]] {
         apply_stop();
     }
     drain_posts();
     if (!remote_ready_->empty()) {
         remote_ready_->move_to(ready_);
-    }
-    if (!timers_.empty()) {
-        timers_.expire(gave_up_ ? no_deadline : now());
     }
 }
 
@@ -292,15 +328,21 @@ void loop::apply_stop() noexcept {
     }
 }
 
-void loop::run_ready() noexcept {
-    for (int left = ready_batch; left > 0 && !ready_.empty(); --left) {
+void loop::run_round() noexcept {
+    // All that is ready runs, whatever the budget. Otherwise, the queue could grow faster than the turns shorten it.
+    const std::size_t count = ready_.size();
+    for (std::size_t left = count; left > 0; --left) {
         ready_.pop().run();
     }
+    spend(count);
 }
 
 void loop::drain_posts() noexcept {
-    // Without a limit, a thread that posts constantly could starve the sockets.
-    for (std::size_t left = posts_.capacity(); left > 0 && !posts_.empty(); --left) {
+    if (posts_.empty()) [[likely]] {
+        return;
+    }
+    // Later calls wait for the next turn. Otherwise, a thread that posts constantly could starve the sockets.
+    for (std::size_t left = posts_.size(); left > 0 && !posts_.empty(); --left) {
         ++statistics_.posts;
         guarded([](void* posts) { static_cast<detail::post_queue*>(posts)->run_one(); }, &posts_);
     }
@@ -314,7 +356,7 @@ void loop::poll() noexcept {
     host_is_idle_ = false;
     take_thread();
     sleeping_.store(false, std::memory_order_relaxed);
-    ++statistics_.turns;
+    statistics_.turns += overdue_at_ ? 0U : 1U;
     if (turn_times_ != nullptr) [[unlikely]] {
         turn_began_ = detail::machine::thread_time();
     }
@@ -326,6 +368,9 @@ void loop::poll() noexcept {
     thread_.store(nullptr, std::memory_order_relaxed);
     polling_ = false;
     now_is_fresh_ = false;
+    if (is_collecting_) [[unlikely]] {
+        return; // the driver polls the loop when it is done
+    }
     if (next_turn_polls_ || !ready_.empty() || !prepare_to_sleep()) {
         driver_->wake();
         return;

@@ -11,8 +11,8 @@ bool sleep_awaiter::suspend() {
     if (duration_ > nanoseconds(0)) {
         until_ = later(owner.backend().now(), duration_);
     }
-    // A sleep with a positive duration always ends in a later turn, however short it is.
-    if (duration_ == nanoseconds(0) || (duration_ < nanoseconds(0) && until_ <= owner.now())) {
+    // Even a time in the past needs a timer, so that input that has arrived wins a when_any() against the sleep.
+    if (duration_ == nanoseconds(0)) {
         owner.make_ready(*this);
     } else {
         owner.arm(*this, until_);

@@ -125,6 +125,9 @@ void stream_receiver::request_more() noexcept {
     if (!can_request() || end_ != end_kind::open) {
         return;
     }
+    if (has_left_input_) {
+        loop_.expect_input();
+    }
     driver& backend = loop_.backend();
     if (backend.capabilities().recv_stream && backend.can_lend() && !avoids_lending_) {
         drop_own_buffer();
@@ -142,8 +145,10 @@ void stream_receiver::take_result(const op& ended) noexcept {
     if (is_stopped()) {
         drop_own_buffer();
     } else if (ended.kind == op_kind::recv) {
+        has_left_input_ = std::cmp_equal(ended.result, once_.buffer.size());
         note_received(ended.result);
     } else {
+        has_left_input_ = true;
         // If other streams took the free buffers, they would probably do so again.
         avoids_lending_ |= ended.result == -ENOBUFS && !has_borrowed_;
         note_end(ended.result);

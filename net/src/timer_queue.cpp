@@ -26,7 +26,7 @@ void timer_queue::disarm(timer& item) noexcept {
 void timer_queue::expire(monotonic_time now) noexcept {
     // A timer that is armed during this call waits for the next call. Otherwise, a chain of timers could starve I/O.
     const std::uint64_t limit = next_sequence_;
-    earliest_ = now;
+    earliest_ = std::max(earliest_, now);
     while (!heap_.empty()) {
         const entry first = heap_.front();
         if (first.deadline > now || first.sequence >= limit) {

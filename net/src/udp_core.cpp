@@ -25,11 +25,15 @@ std::span<const datagram> udp_core::take(std::size_t most) {
     if (unread_.empty()) {
         throw_error(result_error(std::exchange(failure_, 0)), "receive a datagram");
     }
-    const std::span<const datagram> taken = unread_.first(std::min(most, unread_.size()));
-    unread_ = unread_.subspan(taken.size());
     // Each datagram counts as an await. Otherwise, a flood would make a turn of the loop 32 times as long.
-    for (std::size_t left = taken.size() - 1; left > 0 && loop_.take_inline_budget(); --left) {
+    const std::size_t wanted = std::min(most, unread_.size());
+    std::size_t counted = 1;
+    while (counted < wanted && loop_.take_inline_budget()) {
+        ++counted;
     }
+    // Overdue timers wait for several rounds, so a flood must not get a whole batch in each.
+    const std::span<const datagram> taken = unread_.first(loop_.has_overdue_timers() ? counted : wanted);
+    unread_ = unread_.subspan(taken.size());
     return taken;
 }
 

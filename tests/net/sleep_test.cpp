@@ -141,7 +141,7 @@ ON_EACH_DRIVER(a_sleep_does_not_end_before_its_time) {
     l.run(not_before());
 }
 
-ON_EACH_DRIVER(a_sleep_until_a_past_time_yields_once) {
+ON_EACH_DRIVER(a_sleep_until_a_past_time_lets_other_tasks_run) {
     loop l(options_on(driver));
     l.run(past_and_zero());
 }

@@ -15,6 +15,7 @@
 #include <system_error>
 #include <utility>
 
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 
 namespace phoenix::net::detail {
@@ -39,9 +40,17 @@ public:
         if (reactor_->owns_context()) {
             mark_.emplace();
         }
+        owned_fd writable(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
+        if (!writable) {
+            throw_error(make_error(errno), "open Asio's event loop (eventfd)");
+        }
+        barrier_.target = &attach(std::move(writable));
     }
 
-    ~asio_driver() override { stop_threads(); }
+    ~asio_driver() override {
+        stop_threads();
+        release(*barrier_.target, false);
+    }
 
     [[nodiscard]] reactor& backend() noexcept { return *reactor_; }
 
@@ -80,6 +89,7 @@ public:
     [[nodiscard]] bool can_lend() const noexcept override { return false; }
 
     void turn(monotonic_time deadline) override;
+    [[nodiscard]] bool collect_input() noexcept override;
 
     void arm(monotonic_time deadline) override { reactor_->arm(deadline); }
 
@@ -94,13 +104,27 @@ public:
 private:
     using direction = reactor_socket::direction;
 
+    enum class collection : std::uint8_t { none, awaits_barrier, awaits_wake };
+
     void on_result(op& operation, int result) noexcept override;
 
-    void on_timer() noexcept override { loop_->poll(); }
+    void on_timer() noexcept override { poll_loop(); }
 
     void on_wake() noexcept override {
         complete_finished();
-        loop_->poll();
+        if (collection_ == collection::awaits_wake) {
+            collection_ = collection::none;
+            loop_->input_collected();
+        }
+        poll_loop();
+    }
+
+    /// Runs a turn, unless one is about to follow. A busy loop would otherwise spend a whole budget after each handler,
+    /// while the other sockets wait.
+    void poll_loop() noexcept {
+        if (collection_ == collection::none && !reactor_->is_waking()) {
+            loop_->poll();
+        }
     }
 
     static reactor_socket& socket_of(op& operation) noexcept {
@@ -124,6 +148,12 @@ private:
     const std::unique_ptr<reactor> reactor_;
     // Set only if the reactor owns its io_context.
     std::optional<fork_mark> mark_;
+    // A wait for an eventfd that is always writable. epoll reports descriptors in the order in which they became ready,
+    // so this wait ends after all input that preceded it, even if that takes many calls of epoll_wait.
+    op barrier_{op_kind::poll, nullptr};
+    collection collection_ = collection::none;
+    // True if the latest handler has completed an operation.
+    bool has_completed_ = false;
 };
 
 bool asio_driver::submit(op& operation) noexcept {
@@ -224,13 +254,34 @@ void asio_driver::cancel(op& operation) noexcept {
 }
 
 void asio_driver::on_result(op& operation, int result) noexcept {
+    if (&operation == &barrier_) [[unlikely]] {
+        // If a socket was ready in both directions, Asio has queued its second handler behind this one.
+        collection_ = collection::awaits_wake;
+        reactor_->wake();
+        return;
+    }
     if (result == 0 && operation.kind == op_kind::connect) {
         result = -socket_error(native_descriptor(*operation.target)).value();
     } else if (result == 0 && (operation.kind == op_kind::accept || operation.kind == op_kind::recv_from)) {
         result = attempt(operation);
     }
     complete(operation, result);
-    loop_->poll();
+    has_completed_ = true;
+    poll_loop();
+}
+
+bool asio_driver::collect_input() noexcept {
+    if (!is_usable()) [[unlikely]] {
+        return true;
+    }
+    try {
+        socket_of(barrier_).wait_until_ready(barrier_, direction::out);
+    } catch (...) {
+        // Asio could not allocate memory for a handler. The timers must fire all the same.
+        return true;
+    }
+    collection_ = collection::awaits_barrier;
+    return false;
 }
 
 void asio_driver::turn(monotonic_time deadline) {
@@ -240,7 +291,11 @@ void asio_driver::turn(monotonic_time deadline) {
             // Asio's timers are precise. The timeout of its waits is rounded up to milliseconds.
             reactor_->arm(deadline);
         }
-        reactor_->run_one(waits);
+        // A busy loop takes all results, or each socket would wait for a budget for every socket before it.
+        do {
+            has_completed_ = false;
+            reactor_->run_one(waits);
+        } while (has_completed_ && !waits);
     } catch (...) {
         // An exception from one of the host's handlers must not end the loop's tasks.
         loop_->log(log_level::error, "net.asio", "handler_threw",

@@ -552,6 +552,7 @@ bool sim_driver::submit(op& operation) noexcept {
 
 void sim_driver::complete_late(op& operation, int result) {
     late_.push_back({&operation, result, ++late_count_});
+    loop_->expect_input();
     const std::uint64_t most = is_slow_now() ? very_late_ns_max : late_ns_max;
     const nanoseconds late(random_.between(1, most));
     around_.at(around_.now() + late, [self = self_, number = late_count_] {
@@ -569,9 +570,22 @@ void sim_driver::complete_late(op& operation, int result) {
 }
 
 void sim_driver::give_up() noexcept {
-    // No events reach this process any more, so delayed operations complete now.
+    // No events reach this process any more.
+    complete_delayed_now();
+}
+
+bool sim_driver::collect_input() noexcept {
+    // The delays of a slow reader are a fault, which may well cause timeouts.
+    if (!is_slow_now()) {
+        complete_delayed_now();
+    }
+    return true;
+}
+
+void sim_driver::complete_delayed_now() noexcept {
     for (const late_completion& each : std::exchange(late_, {})) {
-        complete(*each.operation, each.result);
+        // The node is running already. Another turn at the same time could keep the world's time from advancing.
+        hand_over(*each.operation, each.result);
     }
 }
 
@@ -584,12 +598,16 @@ void sim_driver::complete_receive(recv_op& operation, int result) {
 }
 
 void sim_driver::complete(op& operation, int result) {
+    hand_over(operation, result);
+    around_.touch(number_);
+}
+
+void sim_driver::hand_over(op& operation, int result) {
     operation.result = result;
     handle* const target = operation.target;
     loop_->complete(operation);
     let_go_of(target);
     around_.trace(static_cast<std::uint64_t>(operation.kind) << 32 | static_cast<std::uint32_t>(result));
-    around_.touch(number_);
 }
 
 bool sim_driver::forget(op& operation) noexcept {

@@ -110,6 +110,7 @@ public:
     [[nodiscard]] bool can_lend() const noexcept override { return false; }
 
     void turn(monotonic_time deadline) override;
+    [[nodiscard]] bool collect_input() noexcept override;
     void arm(monotonic_time deadline) override;
 
     void hold(bool busy) override { busy_ = busy; }
@@ -158,6 +159,9 @@ private:
     };
 
     void complete_late(op& operation, int result);
+    void complete_delayed_now() noexcept;
+    /// Like complete(), but does not make the node run.
+    void hand_over(op& operation, int result);
 
     world_core& around_;
     const node_number number_;

@@ -191,6 +191,7 @@ public:
     void release_memory() noexcept override { buffers_.shrink(); }
 
     void turn(monotonic_time deadline) override;
+    [[nodiscard]] bool collect_input() noexcept override;
 
     void arm(monotonic_time) override {}
 
@@ -238,7 +239,8 @@ private:
     void enter(monotonic_time deadline) noexcept;
     void submit_rest() noexcept;
     void reap() noexcept;
-    void complete_eager() noexcept;
+    /// Completes the operations that have no completion in the ring: eager sends, and the jobs of threads.
+    void complete_deferred() noexcept;
     void received(recv_stream_op& operation, int result, std::uint32_t flags) noexcept;
     void sent(send_op& operation, int result) noexcept;
     void handle_completion(const io_uring_cqe& entry) noexcept;
@@ -511,10 +513,23 @@ void uring_driver::turn(monotonic_time deadline) {
     submit_closes();
     submit_rest();
     has_reaped_ = false;
-    complete_eager();
-    if (std::exchange(was_woken_, false)) {
-        complete_finished();
+    complete_deferred();
+}
+
+bool uring_driver::collect_input() noexcept {
+    if (ring_.is_lost() || !ring_.is_enabled()) [[unlikely]] {
+        return true;
     }
+    // Since Linux 6.13, one call performs at most 20 deferred completions. The loop ends, since it neither submits an
+    // operation again nor publishes more buffers.
+    buffers_.publish();
+    do {
+        has_reaped_ = false;
+        check_entered(::io_uring_submit_and_get_events(&ring_.native()));
+        reap();
+    } while (has_reaped_ || ::io_uring_sq_ready(&ring_.native()) > 0);
+    complete_deferred();
+    return true;
 }
 
 void uring_driver::give_up() noexcept {
@@ -666,7 +681,7 @@ void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t
 
 void uring_driver::sent(send_op& operation, int result) noexcept {
     if (operation.eager) {
-        // complete_eager() completes the operation at the end of the turn.
+        // complete_deferred() completes the operation at the end of the turn.
         operation.result = result;
         operation.reported = true;
         return;
@@ -681,11 +696,14 @@ void uring_driver::sent(send_op& operation, int result) noexcept {
     complete(operation, result);
 }
 
-void uring_driver::complete_eager() noexcept {
+void uring_driver::complete_deferred() noexcept {
     for (send_op* const each : eager_) {
         complete(*each, each->reported ? each->result : static_cast<int>(each->total_bytes));
     }
     eager_.clear();
+    if (std::exchange(was_woken_, false)) {
+        complete_finished();
+    }
 }
 
 } // namespace

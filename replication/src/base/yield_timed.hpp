@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 /// Lets the ready coroutines run, and ends the turn once it has lasted for some milliseconds.
 ///
-/// net::yield() alone would allow thousands of steps before the loop polls its sockets. net::next_turn() alone would
+/// net::yield() alone would allow many long steps before the loop polls its sockets. net::next_turn() alone would
 /// allow one step in each turn, so that a snapshot of a busy node could fall behind its journal.
 [[nodiscard]] inline net::task<> yield_timed() {
     constexpr std::chrono::milliseconds turn_max{8};

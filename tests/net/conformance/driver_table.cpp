@@ -63,6 +63,8 @@ public:
 
     void run_for(nanoseconds time) override { around_.run_for(time); }
 
+    void stand_still(nanoseconds time) override { node_.block_for(time); }
+
 private:
     sim::world around_;
     sim::node& node_;

@@ -10,6 +10,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <thread>
 
 namespace phoenix::net::conformance {
 
@@ -28,6 +29,9 @@ public:
 
     /// Runs the loop for the given time, as measured by the loop's clock. May return earlier if no task is left.
     virtual void run_for(nanoseconds time) = 0;
+
+    /// Blocks the loop's thread, as a debugger or a slow handler does. Call this from a task.
+    virtual void stand_still(nanoseconds time) { std::this_thread::sleep_for(time); }
 
     enum class fork_stage { prepare, parent, child };
 

@@ -55,7 +55,7 @@ public:
 /// Exchanges a greeting over a new connection. Throws on errors, since a child process cannot use BOOST_TEST.
 [[nodiscard]] task<> small_talk();
 
-/// An awaitable that resumes its coroutine at the start of the loop's next turn, before I/O completions are handled.
+/// An awaitable that resumes its coroutine in the loop's next turn, after the input that has arrived was handled.
 /// The loop begins that turn without sleeping. Throws errc::canceled if the task was stopped meanwhile.
 class next_turn : private timer, private waitable {
 public:
@@ -68,7 +68,6 @@ public:
         strand_ = &awaiting.promise().current_strand();
         waiting_ = awaiting;
         strand_->wait_for(*this);
-        // Expired timers are processed when a turn begins.
         strand_->owner().arm(*this, strand_->owner().now());
     }
 

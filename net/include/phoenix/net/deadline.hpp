@@ -7,6 +7,8 @@
 // returned a result or failed for another reason. Data written by the task may still reach the peer seconds later, even
 // after newer data from another connection. If that matters, the peer must recognize stale requests.
 //
+// Input that has arrived beats an overdue deadline: if the thread has stood still, the task first gets its input.
+//
 // An awaitable that is not a task, such as peer.read_some(), must be created and awaited in one expression, as above.
 #pragma once
 

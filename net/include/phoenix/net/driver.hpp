@@ -320,6 +320,11 @@ public:
     /// `deadline` has passed. Then completes operations through the loop. Does not wait if the deadline is in the past.
     virtual void turn(monotonic_time deadline) = 0;
 
+    /// Completes all operations whose input has arrived, however many there are; turn() may complete only some. Does
+    /// not wait, and ends even if input keeps arriving. Returns true if it is done. Otherwise, the driver calls
+    /// loop::input_collected() later, from turn() or from its host.
+    [[nodiscard]] virtual bool collect_input() noexcept = 0;
+
     /// Makes a hosted driver call loop::poll() at `deadline`; `no_deadline` means never. Other drivers do nothing.
     virtual void arm(monotonic_time deadline) = 0;
 

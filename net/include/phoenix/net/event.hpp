@@ -13,6 +13,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
 
+#include <algorithm>
+
 namespace phoenix::net {
 
 class event {
@@ -78,7 +80,8 @@ public:
 
     /// Sets the event at or after `when`; `no_deadline` means never. After std::bad_alloc, the timer is disarmed.
     void set(monotonic_time when) {
-        if (when == when_) {
+        // A timer that is due stays in place. If each piece of input armed it anew, it would never fire.
+        if (when == when_ || (is_armed() && std::max(when, when_) <= loop_.now())) {
             return;
         }
         loop_.disarm(*this);
@@ -87,6 +90,12 @@ public:
             loop_.arm(*this, when);
             when_ = when;
         }
+    }
+
+    /// True if the time has passed, but the loop first handles input that has arrived. Code that was woken for another
+    /// reason must not take that time for a timeout yet, since an answer may be among this input.
+    [[nodiscard]] bool is_overdue() const noexcept {
+        return loop_.has_overdue_timers() && when_ <= loop_.now();
     }
 
 private:

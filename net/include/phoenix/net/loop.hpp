@@ -29,6 +29,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -62,8 +63,9 @@ struct loop_options {
     std::function<void(const std::exception_ptr& error)> on_task_failure = {};
     /// Capacity of the queue of calls from other threads; 2 to 1'048'576, rounded up to a power of two.
     std::size_t post_capacity = 1024;
-    /// Maximum number of awaits that may continue without suspending in one turn of the loop; 1 to 1'000'000. Further
-    /// awaits let other coroutines run first.
+    /// Number of steps after which a turn ends, and the loop looks at its sockets, posts and timers again; 1 to
+    /// 1'000'000. A step is an await, whether or not it suspends, a datagram, or 4 KiB that are sent at once. Once the
+    /// budget is spent, even awaits that could continue let other coroutines run first.
     std::uint32_t inline_budget = 256;
     /// Number of receive buffers, shared by all streams of the loop; 2 to 32'768, a power of two. Only for io_uring.
     std::uint32_t receive_buffers = 256;
@@ -292,6 +294,7 @@ public:
             return false;
         }
         if (take_inline_budget()) {
+            spend(extra_steps(operation));
             return true;
         }
         operation.state = op_state::in_flight;
@@ -346,6 +349,15 @@ public:
     /// Makes the next turn check for events without waiting. Needed if a coroutine waits for an eager send (see
     /// send_op::eager), because the completion of such a send does not wake the loop.
     void do_not_wait() noexcept { next_turn_polls_ = true; }
+
+    /// Reports that input has probably arrived for an operation that was just submitted. Overdue timers wait for it.
+    void expect_input() noexcept { expects_input_ = true; }
+
+    /// Called by the driver at the end of a driver::collect_input() that has returned false.
+    void input_collected() noexcept { is_collecting_ = false; }
+
+    /// True while timers are due, but wait for input that has arrived.
+    [[nodiscard]] bool has_overdue_timers() const noexcept { return overdue_at_.has_value(); }
 
     /// Counts an await that does not suspend. Returns false if loop_options::inline_budget is used up in this turn.
     [[nodiscard]] bool take_inline_budget() noexcept {
@@ -452,17 +464,34 @@ private:
 
     using start_function = bool (*)(void* branch, detail::completion& at_end);
 
+    /// The cost of an operation that has ended at once, beyond the step for its await.
+    [[nodiscard]] static std::size_t extra_steps(const op& ended) noexcept {
+        constexpr std::size_t bytes_per_step = 4096;
+        if (ended.result <= 1) {
+            return 0;
+        }
+        const auto count = static_cast<std::size_t>(ended.result);
+        return ended.kind == op_kind::send_to ? count - 1
+               : ended.kind == op_kind::send  ? count / bytes_per_step
+                                              : 0;
+    }
+
+    void spend(std::size_t steps) noexcept { inline_budget_ -= std::min(inline_budget_, steps); }
+
     void assert_at_rest() const noexcept;
     void take_thread() noexcept;
     void release_write_blocks() noexcept;
     void run_main(start_function start, void* branch, strand& main);
     void drive(bool (*is_over)(const void*), const void* subject);
     void work() noexcept;
+    void finish_turn();
+    /// Handles the input that has arrived, and fires the overdue timers. Stops early if the driver is still collecting.
+    void catch_up() noexcept;
     void give_up_where_lost() noexcept;
     void wait();
     /// Polls the driver for at most loop_options::busy_poll. Returns true if there is work or if `deadline` has passed.
     [[nodiscard]] bool poll_busily(monotonic_time deadline);
-    void run_ready() noexcept;
+    void run_round() noexcept;
     void drain_posts() noexcept;
     void begin_turn() noexcept;
     void record_turn() noexcept;
@@ -487,7 +516,12 @@ private:
     bool host_is_idle_ = false;
     bool polling_ = false;
     bool drops_calls_ = false;
-    std::uint32_t inline_budget_ = 0;
+    bool expects_input_ = false;
+    bool is_collecting_ = false;
+    std::size_t inline_budget_ = 0;
+    // The time at which timers were found to be due, until they have fired, and the rounds that may still precede them.
+    std::optional<monotonic_time> overdue_at_;
+    int catch_up_rounds_ = 0;
     monotonic_time now_{};
     timer_queue timers_;
     loop_statistics statistics_;

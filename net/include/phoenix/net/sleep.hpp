@@ -3,7 +3,8 @@
 //   co_await sleep_for(10ms);
 //   co_await yield();
 //
-// A sleep of zero length, or until a time in the past, acts like yield(). A cancelled wait throws errc::canceled.
+// A sleep of zero length acts like yield(). Any other sleep, even until a time in the past, ends in a later turn of the
+// loop, after the input that has arrived by then was handled. A cancelled wait throws errc::canceled.
 #pragma once
 
 #include <phoenix/net/error.hpp>
@@ -53,12 +54,12 @@ private:
     bool canceled_ = false;
 };
 
-/// Sleeps for at least `duration`. Yields if it is not positive.
+/// Sleeps for at least `duration`. Yields if it is zero.
 template <class Rep, class Period>
     requires std::convertible_to<std::chrono::duration<Rep, Period>, nanoseconds>
 [[nodiscard]] sleep_awaiter sleep_for(std::chrono::duration<Rep, Period> duration) noexcept {
     const nanoseconds counted = saturated(duration);
-    return sleep_awaiter(counted < nanoseconds(0) ? nanoseconds(0) : counted);
+    return counted < nanoseconds(0) ? sleep_awaiter(monotonic_time::min()) : sleep_awaiter(counted);
 }
 
 [[nodiscard]] inline sleep_awaiter sleep_until(monotonic_time when) noexcept {

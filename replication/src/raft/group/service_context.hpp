@@ -83,7 +83,7 @@ public:
         constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
         const net::nanoseconds length(bytes * 1'000'000'000 / options.snapshot_bytes_per_second);
         paced_until_ = net::later(std::max(paced_until_, loop.now() - credit_max), length);
-        return net::sleep_until(paced_until_);
+        return paced_until_ <= loop.now() ? net::yield() : net::sleep_until(paced_until_);
     }
 
     /// Limits the number of snapshots that are sent to one node at a time.

@@ -3,6 +3,8 @@
 
 #include <phoenix/config.hpp>
 
+#include <cstddef>
+
 namespace phoenix::net {
 
 /// A function that can be put into a run_queue.
@@ -32,7 +34,10 @@ class run_queue {
 public:
     [[nodiscard]] bool empty() const noexcept { return head_ == nullptr; }
 
+    [[nodiscard]] std::size_t size() const noexcept { return size_; }
+
     void push(runnable& item) noexcept {
+        ++size_;
         item.next_ = nullptr;
         *tail_ = &item;
         tail_ = &item.next_;
@@ -44,17 +49,20 @@ public:
         }
         item.next_ = head_;
         head_ = &item;
+        ++size_;
     }
 
     void clear() noexcept {
         head_ = nullptr;
         tail_ = &head_;
+        size_ = 0;
     }
 
     runnable& pop() noexcept {
         PHOENIX_ASSERT(head_ != nullptr, "an empty queue was read");
         runnable& item = *head_;
         head_ = item.next_;
+        --size_;
         if (head_ == nullptr) {
             tail_ = &head_;
         }
@@ -64,6 +72,7 @@ public:
 private:
     runnable* head_ = nullptr;
     runnable** tail_ = &head_;
+    std::size_t size_ = 0;
 };
 
 } // namespace phoenix::net

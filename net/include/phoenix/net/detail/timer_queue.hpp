@@ -51,6 +51,9 @@ public:
     /// Does nothing if `item` is not armed.
     void disarm(timer& item) noexcept;
 
+    /// Makes all timers that are armed from now on miss the next call of expire(), which must be for the same time.
+    void close_at(monotonic_time now) noexcept { earliest_ = later(now, nanoseconds(1)); }
+
     /// Fires the timers that are due at `now`, in deadline order. Any timer armed meanwhile waits for the next call.
     void expire(monotonic_time now) noexcept;
 

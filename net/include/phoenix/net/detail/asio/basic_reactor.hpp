@@ -221,6 +221,8 @@ public:
         }
     }
 
+    [[nodiscard]] bool is_waking() const noexcept override { return state_->wake_is_pending.load(); }
+
     void wake() noexcept override {
         // If the flag was already set, a handler is pending. It will clear the flag, and then see this thread's writes.
         if (!state_->wake_is_pending.exchange(true)) {

@@ -75,6 +75,9 @@ public:
     /// Runs at most one handler, and passes on its exception. With `waits`, waits until there is one.
     virtual void run_one(bool waits) = 0;
 
+    /// True from wake() until just before its call of reactor_events::on_wake().
+    [[nodiscard]] virtual bool is_waking() const noexcept = 0;
+
     /// See the functions of `driver` with the same names.
     virtual void arm(monotonic_time deadline) = 0;
     virtual void hold(bool busy) = 0;
