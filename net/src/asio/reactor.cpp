@@ -17,6 +17,7 @@
 #include <system_error>
 #include <utility>
 
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 
 namespace phoenix::net::detail {
@@ -41,13 +42,24 @@ public:
         if (reactor_->owns_context()) {
             mark_.emplace();
         }
+        owned_fd writable(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
+        if (!writable) {
+            throw_error(make_error(errno), "open Asio's event loop (eventfd)");
+        }
         polls_wait_.target = &attach(open_epoll());
         polls_.emplace(native_descriptor(*polls_wait_.target));
+        try {
+            barrier_.target = &attach(std::move(writable));
+        } catch (...) {
+            release(*polls_wait_.target, false);
+            throw;
+        }
     }
 
     ~asio_driver() override {
         release(*polls_wait_.target, false);
         stop_threads();
+        release(*barrier_.target, false);
     }
 
     [[nodiscard]] reactor& backend() noexcept { return *reactor_; }
@@ -87,6 +99,7 @@ public:
     [[nodiscard]] bool can_lend() const noexcept override { return false; }
 
     void turn(monotonic_time deadline) override;
+    [[nodiscard]] bool collect_input() noexcept override;
 
     void arm(monotonic_time deadline) override { reactor_->arm(deadline); }
 
@@ -101,13 +114,27 @@ public:
 private:
     using direction = reactor_socket::direction;
 
+    enum class collection : std::uint8_t { none, awaits_barrier, awaits_wake };
+
     void on_result(op& operation, int result) noexcept override;
 
-    void on_timer() noexcept override { loop_->poll(); }
+    void on_timer() noexcept override { poll_loop(); }
 
     void on_wake() noexcept override {
         complete_finished();
-        loop_->poll();
+        if (collection_ == collection::awaits_wake) {
+            collection_ = collection::none;
+            loop_->input_collected();
+        }
+        poll_loop();
+    }
+
+    /// Runs a turn, unless one is about to follow. A busy loop would otherwise spend a whole budget after each handler,
+    /// while the other sockets wait.
+    void poll_loop() noexcept {
+        if (collection_ == collection::none && !reactor_->is_waking()) {
+            loop_->poll();
+        }
     }
 
     static reactor_socket& socket_of(op& operation) noexcept {
@@ -142,6 +169,12 @@ private:
     op polls_wait_{op_kind::poll, nullptr};
     // A cancelled operation that completes when `polls_wait_` ends, so that the driver outlives Asio's handler.
     op* last_poll_ = nullptr;
+    // A wait for an eventfd that is always writable. epoll reports descriptors in the order in which they became ready,
+    // so this wait ends after all input that preceded it, even if that takes many calls of epoll_wait.
+    op barrier_{op_kind::poll, nullptr};
+    collection collection_ = collection::none;
+    // True if the latest handler has completed an operation.
+    bool has_completed_ = false;
 };
 
 bool asio_driver::submit(op& operation) noexcept {
@@ -284,7 +317,14 @@ void asio_driver::cancel(op& operation) noexcept {
 void asio_driver::on_result(op& operation, int result) noexcept {
     if (&operation == &polls_wait_) {
         complete_polls();
-        loop_->poll();
+        has_completed_ = true;
+        poll_loop();
+        return;
+    }
+    if (&operation == &barrier_) [[unlikely]] {
+        // If a socket was ready in both directions, Asio has queued its second handler behind this one.
+        collection_ = collection::awaits_wake;
+        reactor_->wake();
         return;
     }
     if (result == 0 && operation.kind == op_kind::connect) {
@@ -294,7 +334,22 @@ void asio_driver::on_result(op& operation, int result) noexcept {
         socket_of(operation).was_woken_in_vain = result == -EAGAIN;
     }
     complete(operation, result);
-    loop_->poll();
+    has_completed_ = true;
+    poll_loop();
+}
+
+bool asio_driver::collect_input() noexcept {
+    if (!is_usable()) [[unlikely]] {
+        return true;
+    }
+    try {
+        socket_of(barrier_).wait_until_ready(barrier_, direction::out);
+    } catch (...) {
+        // Asio could not allocate memory for a handler. The timers must fire all the same.
+        return true;
+    }
+    collection_ = collection::awaits_barrier;
+    return false;
 }
 
 void asio_driver::turn(monotonic_time deadline) {
@@ -304,7 +359,11 @@ void asio_driver::turn(monotonic_time deadline) {
             // Asio's timers are precise. The timeout of its waits is rounded up to milliseconds.
             reactor_->arm(deadline);
         }
-        reactor_->run_one(waits);
+        // A busy loop takes all results, or each socket would wait for a budget for every socket before it.
+        do {
+            has_completed_ = false;
+            reactor_->run_one(waits);
+        } while (has_completed_ && !waits);
     } catch (...) {
         // An exception from one of the host's handlers must not end the loop's tasks.
         loop_->log(log_level::error, "net.asio", "handler_threw",
