@@ -11,7 +11,7 @@ set(PHOENIX_LZ4 AUTO CACHE STRING "Support LZ4 compression: ON, OFF, or AUTO if 
 set(PHOENIX_SNAPPY AUTO CACHE STRING "Support Snappy compression: ON, OFF, or AUTO if libsnappy is found")
 set(PHOENIX_ZSTD AUTO CACHE STRING "Support Zstandard compression: ON, OFF, or AUTO if libzstd is found")
 set(PHOENIX_HTTPLIB AUTO CACHE STRING "Build the example gateway: ON, OFF, or AUTO if cpp-httplib is found")
-option(PHOENIX_NET_ONLY "Build and install only net and its simulator" OFF)
+option(PHOENIX_NET_ONLY "Build and install only net, its TLS and its simulator" OFF)
 # The tests, benchmarks, examples and tools need all libraries.
 cmake_dependent_option(PHOENIX_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL} "NOT PHOENIX_NET_ONLY" OFF)
 set(PHOENIX_TEST_FOLDERS "" CACHE STRING "The folders of tests/ to build, such as net;tools/resp; empty for all")

@@ -28,9 +28,13 @@ endif
 # Phoenix compiles these libraries itself, so it takes only their include folders. Their flags belong to the project,
 # since Meson would copy those of a dependency into the pkg-config files.
 headers = {}
-has_programs = get_option('examples') and not meson.is_subproject()
-foreach name, header : {'asio': 'asio.hpp', 'fmt': 'fmt/format.h', 'libxxhash': 'xxhash.h',
-    'flatbuffers': 'flatbuffers/flatbuffers.h', 'CLI11': 'CLI/CLI.hpp', 'tomlplusplus': 'toml++/toml.h'}
+net_only = get_option('net_only')
+has_programs = get_option('examples') and not meson.is_subproject() and not net_only
+wanted_headers = {'asio': 'asio.hpp', 'fmt': 'fmt/format.h', 'CLI11': 'CLI/CLI.hpp'}
+if not net_only
+  wanted_headers += {'libxxhash': 'xxhash.h', 'flatbuffers': 'flatbuffers/flatbuffers.h', 'tomlplusplus': 'toml++/toml.h'}
+endif
+foreach name, header : wanted_headers
   found = dependency(name, method: 'pkg-config', required: false)
   if found.type_name() == 'internal'
     headers += {name: found.partial_dependency(includes: true).as_system()}
@@ -47,14 +51,15 @@ add_project_arguments('-Dfmt=phoenix_fmt', '-DCLI=phoenix_cli', '-Dtoml=phoenix_
 add_project_arguments('-DASIO_HAS_CO_AWAIT=1', language: 'cpp')
 threads = dependency('threads')
 asio = declare_dependency(dependencies: [headers['asio'], threads])
-boost_headers = dependency('boost', version: '>=1.81')
 libcrypto = dependency('libcrypto', version: '>=3.0')
 libssl = dependency('libssl', version: '>=3.0')
-flatc = find_program('flatc')
 
 optional = {}
 foreach option, library : {'uring': ['liburing', 'liburing.h'], 'lz4': ['liblz4', 'lz4.h'],
     'snappy': ['snappy', 'snappy.h'], 'zstd': ['libzstd', 'zstd.h']}
+  if net_only and option != 'uring'
+    continue
+  endif
   found = dependency(get_option(option).disabled() ? '' : library[0], required: false)
   if not found.found()
     # Some builds of Snappy have no pkg-config file.
@@ -68,7 +73,11 @@ foreach option, library : {'uring': ['liburing', 'liburing.h'], 'lz4': ['liblz4'
 endforeach
 liburing = optional['uring']
 has_uring = liburing.found()
-compression_libraries = [dependency('zlib'), optional['lz4'], optional['snappy'], optional['zstd']]
+if not net_only
+  boost_headers = dependency('boost', version: '>=1.81')
+  flatc = find_program('flatc')
+  compression_libraries = [dependency('zlib'), optional['lz4'], optional['snappy'], optional['zstd']]
+endif
 
 version_parts = meson.project_version().split('.')
 soversion = '.'.join([version_parts[0], version_parts[1]])
@@ -85,7 +94,8 @@ subdir('common/include/phoenix/detail')
 phoenix_options = declare_dependency(include_directories: 'common/include', sources: library_facts)
 subdir('common')
 
-folders = ['net', 'codec', 'crdt', 'replication']
+folders = net_only ? ['net'] : ['net', 'codec', 'crdt', 'replication']
+has_daemon = false
 # Only a library itself and the tests see its src/.
 private_headers = []
 foreach folder : folders
@@ -97,8 +107,11 @@ foreach folder : folders
   subdir(folder)
 endforeach
 # A parent project gets only the libraries, under the names of their pkg-config files.
-foreach name, library : {'net': phoenix_net_dep, 'net_sim': phoenix_net_sim_dep, 'tls': phoenix_tls_dep,
-    'codec': phoenix_codec_dep, 'crdt': phoenix_crdt_dep, 'replication': phoenix_replication_dep}
+libraries = {'net': phoenix_net_dep, 'net_sim': phoenix_net_sim_dep, 'tls': phoenix_tls_dep}
+if not net_only
+  libraries += {'codec': phoenix_codec_dep, 'crdt': phoenix_crdt_dep, 'replication': phoenix_replication_dep}
+endif
+foreach name, library : libraries
   meson.override_dependency('phoenix_' + name, library)
 endforeach
 if has_cli11
@@ -112,7 +125,7 @@ if has_programs
   subdir('examples')
 endif
 foreach option, folder : {'tests': 'tests', 'benchmarks': 'tests/bench'}
-  if get_option(option) and not meson.is_subproject()
+  if get_option(option) and not meson.is_subproject() and not net_only
     subdir(folder)
   endif
 endforeach
@@ -126,9 +139,6 @@ endforeach
 # python3 check_coroutines.py FILE...
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 install_data('LICENSE', 'net/phoenix-gdb.py', install_dir: get_option('datadir') / 'phoenix')
-# The sources of the Python package, for `pip install`. Its setup.py finds the schemas beside its folder.
-install_subdir('examples/python', install_dir: get_option('datadir') / 'phoenix',
-  exclude_files: ['CMakeLists.txt', 'meson.build'], exclude_directories: ['phoenix/__pycache__'])
 pkgconfig = import('pkgconfig')
 # Meson lists all dependencies of a shared library as private, so `libraries` names those that public headers call.
 pkgconfig.generate(phoenix_common, description: 'Phoenix: code that its other libraries share')
@@ -139,6 +149,12 @@ if has_cli11
   pkgconfig.generate(phoenix_sim_runner, libraries: phoenix_net_sim,
     description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
+if net_only
+  subdir_done()
+endif
+# The sources of the Python package, for `pip install`. Its setup.py finds the schemas beside its folder.
+install_subdir('examples/python', install_dir: get_option('datadir') / 'phoenix',
+  exclude_files: ['CMakeLists.txt', 'meson.build'], exclude_directories: ['phoenix/__pycache__'])
 pkgconfig.generate(phoenix_codec, description: 'Phoenix: frames and messages')
 pkgconfig.generate(phoenix_crdt, description: 'Phoenix: replicated data types')
 pkgconfig.generate(name: 'phoenix_replication', version: meson.project_version(),

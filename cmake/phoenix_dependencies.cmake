@@ -97,6 +97,11 @@ if(TARGET phoenix_toml)
   target_compile_definitions(phoenix_toml INTERFACE toml=phoenix_toml)
 endif()
 
+# For TLS, and for SHA-256 and HMAC, with which nodes authenticate each other.
+if(NOT TARGET OpenSSL::SSL OR NOT TARGET OpenSSL::Crypto)
+  find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto SSL)
+endif()
+
 if(NOT PHOENIX_NET_ONLY)
   phoenix_require_headers(xxhash xxhash.h xxHash xxHash::xxhash)
   phoenix_require_headers(flatbuffers flatbuffers/flatbuffers.h FlatBuffers
@@ -109,10 +114,6 @@ if(NOT PHOENIX_NET_ONLY)
   endforeach()
   find_program(FLATC_EXECUTABLE flatc REQUIRED)
 
-  # For TLS, and for SHA-256 and HMAC, with which nodes authenticate each other.
-  if(NOT TARGET OpenSSL::SSL OR NOT TARGET OpenSSL::Crypto)
-    find_package(OpenSSL 3.0 REQUIRED COMPONENTS Crypto SSL)
-  endif()
   # Phoenix's libraries need only Boost's headers.
   if(NOT TARGET Boost::headers)
     find_package(Boost 1.81 CONFIG REQUIRED)

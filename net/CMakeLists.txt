@@ -11,6 +11,4 @@ target_link_libraries(phoenix_net_sim PUBLIC phoenix_net)
 phoenix_embed_page(phoenix_net_sim src/sim/page page.css page.html model.js drawing.js controls.js)
 
 add_subdirectory(src/sim/runner sim/runner)
-if(NOT PHOENIX_NET_ONLY)
-  add_subdirectory(src/tls tls)
-endif()
+add_subdirectory(src/tls tls)

@@ -127,8 +127,8 @@ def try_net_only(options, build):
         f"-DCMAKE_CXX_COMPILER={options.compiler}")
     exported = "".join(path.read_text() for path in build.rglob("phoenix-targets.cmake"))
     libraries = sorted(set(re.findall(r"add_library\((phoenix::\w+) (?:STATIC|SHARED)", exported)))
-    if libraries != ["phoenix::common", "phoenix::net", "phoenix::net_sim", "phoenix::sim_runner"]:
-        sys.exit(f"expected PHOENIX_NET_ONLY to install phoenix::net and its simulator, found {libraries}")
+    if libraries != ["phoenix::common", "phoenix::net", "phoenix::net_sim", "phoenix::sim_runner", "phoenix::tls"]:
+        sys.exit(f"expected PHOENIX_NET_ONLY to install phoenix::net, its TLS and its simulator, found {libraries}")
 
 
 def try_shared(options, build):
