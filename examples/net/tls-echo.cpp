@@ -5,8 +5,8 @@
 //   openssl s_client -quiet -connect localhost:7443 -CAfile certs/authority.crt -cert certs/client.crt -key certs/client.key
 //
 // After `scripts/certs certs --revoke client`, the running server refuses that client.
-#include <phoenix/net/serve.hpp>
-#include <phoenix/net/tls/stream.hpp>
+#include <phoenix/net/byte_stream.hpp>
+#include <phoenix/net/tls/serve.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include <chrono>
@@ -17,16 +17,10 @@
 using namespace phoenix::net;
 using namespace std::chrono_literals;
 
-task<> echo(stream socket, const tls_context* context) {
-    tls_stream peer = co_await tls_stream::accept(std::move(socket), *context);
+task<> echo(tls_stream peer) {
     co_await peer.write("hello, " + peer.session().peer->subject + "\n");
-    for (;;) {
-        const auto data = co_await peer.read_some();
-        if (data.empty()) {
-            co_return; // the client has sent close_notify, so nothing is missing
-        }
-        co_await peer.write(data);
-    }
+    co_await copy(peer, peer); // until the client has sent close_notify
+    co_await peer.close();     // without this, the client would find the stream truncated
 }
 
 task<> server(std::string folder, endpoint address) {
@@ -40,10 +34,7 @@ task<> server(std::string folder, endpoint address) {
     loop& here = co_await this_loop();
     listener door(here, address);
     std::cout << "tls-echo on " << door.local_endpoint().to_string() << std::endl;
-    const auto handler = [&context](stream socket) {
-        return echo(std::move(socket), &context);
-    };
-    co_await when_any(serve(door, handler), context.watch(files, 1s)); // serve() logs each refusal
+    co_await when_any(serve(door, context, echo), context.watch(files, 1s)); // serve() logs each refusal
 }
 
 int main(int argc, char** argv) try {

@@ -59,13 +59,14 @@ task<std::optional<stream>> server::next() {
     for (;;) {
         std::error_code refusal;
         try {
-            std::optional<stream> peer = co_await door_.accept();
-            pause_ = options_.first_pause;
-            co_return peer;
-        } catch (const std::system_error& e) {
-            refusal = e.code();
+            auto peer = co_await as_result(door_.accept());
+            if (peer) {
+                pause_ = options_.first_pause;
+                co_return std::move(*peer);
+            }
+            refusal = peer.error();
             if (refusal != errc::closed && retry_advice(refusal) == retry::never) {
-                throw;
+                co_return failure_of(peer);
             }
         } catch (const std::bad_alloc&) {
             refusal = make_error(ENOMEM);
@@ -74,7 +75,10 @@ task<std::optional<stream>> server::next() {
             co_return std::nullopt;
         }
         const nanoseconds pause = pause_after(refusal);
-        co_await sleep_for(pause);
+        const auto slept = co_await as_result(sleep_for(pause));
+        if (!slept) {
+            co_return failure_of(slept);
+        }
     }
 }
 
@@ -99,23 +103,15 @@ void server::handler_failed(const std::exception_ptr& error) {
     if (was_stopped && loop::is_cancellation(error)) {
         return;
     }
-    std::string what = "a connection's handler failed: ";
-    try {
-        std::rethrow_exception(error);
-    } catch (const std::system_error& e) {
-        if (is_departure(e.code())) {
-            // Not a warning: clients may disconnect at any time, and health checks connect without sending anything.
-            loop_.log(log_level::debug, "net.serve", "client_left",
-                      std::string("a client has disconnected: ") + e.what());
-            return;
-        }
-        what += e.what();
-    } catch (const std::exception& e) {
-        what += e.what();
-    } catch (...) {
-        what += "not a std::exception";
+    if (const std::system_error* const known = system_error_in(error);
+        known != nullptr && is_departure(known->code())) {
+        // Not a warning: clients may disconnect at any time, and health checks connect without sending anything.
+        loop_.log(log_level::debug, "net.serve", "client_left",
+                  "a client has disconnected: " + message_of(error));
+        return;
     }
-    loop_.log(log_level::warning, "net.serve", "handler_failed", what);
+    loop_.log(log_level::warning, "net.serve", "handler_failed",
+              "a connection's handler failed: " + message_of(error));
 }
 
 } // namespace detail

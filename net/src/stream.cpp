@@ -1,12 +1,12 @@
 #include <phoenix/net/stream.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include "kernel/op_awaiter.hpp"
 #include "kernel/socket.hpp"
-
-#include <fmt/format.h>
+#include "read_exactly.hpp"
 
 #include <system_error>
 
@@ -14,9 +14,13 @@ namespace phoenix::net {
 
 namespace {
 
+[[nodiscard]] detail::failure not_open() noexcept {
+    return {errc::closed, "the stream was closed or moved from"};
+}
+
 detail::stream_core& opened(detail::stream_core* core) {
     if (core == nullptr) {
-        throw_error(errc::closed, "the stream was closed or moved from");
+        not_open().raise();
     }
     return *core;
 }
@@ -76,51 +80,44 @@ task<released_stream> stream::release() {
 }
 
 task<> stream::read_exactly(std::span<std::byte> out) {
-    std::size_t filled = 0;
-    try {
-        while (filled < out.size()) {
-            const std::span<std::byte> rest = out.subspan(filled);
-            const std::size_t taken = co_await read(rest);
-            if (taken == 0) {
-                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", rest.size()));
-            }
-            filled += taken;
+    const auto give_back = [this](std::span<const std::byte> data) {
+        if (is_open()) {
+            put_back(data);
         }
-    } catch (...) {
-        if (filled > 0 && core_ != nullptr) {
-            core_->receiver().put_back(out.first(filled));
-        }
-        throw;
-    }
+    };
+    return detail::read_exactly(out, [this](std::span<std::byte> rest) { return read(rest); }, give_back);
 }
 
 task<> stream::shutdown_send() {
-    const bool was_open = opened(core_).sender().can_send();
+    if (!is_open()) {
+        co_return co_await detail::fail_with(not_open());
+    }
+    const bool was_open = core_->sender().can_send();
     // Refuses further writes, which would come after the end of the stream.
     core_->sender().close();
-    try {
-        co_await flush();
-        detail::stream_core& core = opened(core_);
-        const int result = core.owner().backend().shutdown_send(core.connection());
-        if (result < 0) {
-            throw_error(detail::result_error(result), "shut down the sending side");
-        }
-    } catch (...) {
-        if (was_open && core_ != nullptr) {
+    const auto flushed = co_await as_result(flush());
+    if (!is_open()) {
+        const detail::failure reason = flushed ? not_open() : detail::failure_of(flushed);
+        co_return co_await detail::fail_with(reason);
+    }
+    const int status = flushed ? owner().backend().shutdown_send(core_->connection()) : 0;
+    if (!flushed || status < 0) {
+        if (was_open) {
             core_->sender().reopen();
         }
-        throw;
+        const detail::failure reason =
+            flushed ? detail::failure(detail::result_error(status), "shut down the sending side")
+                    : detail::failure_of(flushed);
+        co_return co_await detail::fail_with(reason);
     }
 }
 
 task<> stream::close() {
-    try {
-        co_await flush();
-    } catch (...) {
-        let_go();
-        throw;
-    }
+    const auto flushed = co_await as_result(flush());
     let_go();
+    if (!flushed) {
+        co_return co_await detail::fail_with(detail::failure_of(flushed));
+    }
 }
 
 endpoint stream::local_endpoint() const {

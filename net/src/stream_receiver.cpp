@@ -216,6 +216,7 @@ void stream_receiver::note_end(int result) noexcept {
 void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcept {
     auto& here = static_cast<stream_receiver&>(static_cast<own<recv_stream_op>&>(self).source);
     if (here.drops_input_) {
+        here.has_dropped_input_ = true;
         here.loop_.backend().give_back(buffer);
         return;
     }
@@ -234,6 +235,7 @@ void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcep
 
 void stream_receiver::drop_received() noexcept {
     drops_input_ = true;
+    has_dropped_input_ |= !unread_.empty() || own_received_ != 0 || first_ != nullptr;
     unread_ = {};
     own_received_ = 0;
     release_current();

@@ -7,16 +7,8 @@
 #include <cerrno>
 #include <cstring>
 #include <new>
-#include <utility>
 
 namespace phoenix::net::detail {
-
-namespace {
-
-// Maximum size of the data that take_over() copies. Copying more would block the loop for too long.
-constexpr std::size_t most_bytes_taken_over = std::size_t{16} * 1024 * 1024;
-
-} // namespace
 
 // A header at the start of a write block. The data follows it.
 class stream_sender::block final : public output_segment {
@@ -59,7 +51,7 @@ bool stream_sender::try_copy_slow(std::span<const std::byte> data) {
     if (closed_ || error_) {
         return false;
     }
-    // Accepts an empty write even if take_over() has filled the queue beyond its limit. Otherwise, the caller would
+    // Accepts an empty write even if copy() has filled the queue beyond its limit. Otherwise, the caller would
     // queue a direct write of 0 bytes.
     if (data.empty()) {
         return true;
@@ -305,47 +297,6 @@ void stream_sender::pop_first() noexcept {
     }
 }
 
-void stream_sender::pop_cancelled() noexcept {
-    auto& writer = static_cast<direct_write&>(*first_);
-    first_ = first_->next_;
-    finish_writer(writer, make_error_code(errc::canceled));
-}
-
-bool stream_sender::take_over(direct_write& writer) noexcept {
-    if (writer.size_ > most_bytes_taken_over) {
-        return false;
-    }
-    const std::size_t capacity = block::capacity(loop_);
-    output_segment* copied = nullptr;
-    output_segment** last = &copied;
-    output_segment* last_copied = nullptr;
-    try {
-        for (std::size_t at = 0; at < writer.size_; at += capacity) {
-            block& added = block::create(loop_);
-            added.data_ = added.bytes();
-            added.size_ = std::min(capacity, writer.size_ - at);
-            std::memcpy(added.bytes(), writer.output_segment::data_ + at, added.size_);
-            *last = last_copied = &added;
-            last = &added.next_;
-        }
-    } catch (const std::bad_alloc&) {
-        while (copied != nullptr) {
-            block::destroy(static_cast<block&>(*std::exchange(copied, copied->next_)), loop_);
-        }
-        return false;
-    }
-    copied_bytes_ += writer.size_;
-    room_end_ = cursor_;
-    *last = first_->next_;
-    first_ = copied;
-    if (last_ == &writer) {
-        last_ = last_copied;
-    }
-    finish_writer(writer, std::error_code());
-    schedule();
-    return true;
-}
-
 void stream_sender::drop_cancelled() noexcept {
     output_segment* previous = nullptr;
     output_segment* each = first_;
@@ -365,14 +316,9 @@ void stream_sender::drop_cancelled() noexcept {
             continue;
         }
         if (each == first_ && first_is_partly_sent_) {
-            // A part of this write was sent, so the rest must follow.
-            if (!take_over(*writer)) {
-                pop_cancelled();
-                fail(make_error_code(errc::closed));
-                return;
-            }
-            each = first_;
-            continue;
+            // The peer would take any later data for the rest of this write.
+            fail(make_error_code(errc::closed));
+            return;
         }
         (previous != nullptr ? previous->next_ : first_) = following;
         if (following == nullptr) {
@@ -397,7 +343,8 @@ void stream_sender::fail(std::error_code reason) noexcept {
             copied_bytes_ -= segment.size_;
             block::destroy(static_cast<block&>(segment), loop_);
         } else {
-            finish_writer(static_cast<direct_write&>(segment), reason);
+            auto& writer = static_cast<direct_write&>(segment);
+            finish_writer(writer, writer.cancel_wanted_ ? make_error_code(errc::canceled) : reason);
         }
     }
     PHOENIX_ASSERT(copied_bytes_ == 0 && direct_writers_ == 0,
@@ -446,6 +393,9 @@ void direct_write::stop(waitable& self) noexcept {
     // `core_` is null once the write has left the queue.
     if (here.core_ != nullptr) {
         here.core_->sender().cancel(here);
+    } else if (here.error_ == errc::closed) {
+        // The same stop may have cut an earlier write short. That must not look like a failure of this task.
+        here.error_ = make_error_code(errc::canceled);
     }
 }
 

@@ -60,6 +60,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                 PHOENIX_ASSERT(flight != altered_flight || !replaces,
                                "a forged flight completes no handshake");
             }
+            to.engine.throw_if_failed();
         }
     } catch (const std::system_error& e) {
         PHOENIX_ASSERT(e.code().category() == tls_category() || e.code() == errc::end_of_stream,

@@ -75,6 +75,7 @@ public:
                            "the reader gets the data that was written", read_, filled);
             read_ += filled;
         }
+        reader_.engine.throw_if_failed();
         PHOENIX_ASSERT(!reader_.engine.has_peer_closed() || (is_closed_ && is_complete()),
                        "a clean end comes after all data", read_, written_.size());
     }

@@ -20,7 +20,7 @@ FRONT_PAGE_WORDS_MAX = 700
 QUOTABLE = re.compile(
     r"tests/(guides|net/foreign)/.*\.[ch]pp"
     r"|examples/[\w-]+/(agent|all-cores|bench-mine|catalog|custom-state|discover|echo|embed-node|hits|gateway|presence"
-    r"|roster|rpc|session-store|simulate-mine)\.cpp")
+    r"|roster|rpc|session-store|simulate-mine|tls-echo)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
 FENCED = re.compile(r"^ *```(?P<language>\S*)[^\n]*\n(?P<code>.*?)^ *```$", re.DOTALL | re.MULTILINE)

@@ -73,8 +73,8 @@ task<> write_forever(stream& peer, std::size_t bytes) {
 }
 
 task<> write_until_a_deadline(stream& peer) {
-    constexpr std::size_t more_than_is_taken_over = std::size_t{32} << 20;
-    co_await with_deadline(write_forever(peer, more_than_is_taken_over), 10ms);
+    constexpr std::size_t more_than_fits = std::size_t{8} << 20;
+    co_await with_deadline(write_forever(peer, more_than_fits), 10ms);
 }
 
 task<> read_to_the_end(stream& peer) {
@@ -134,7 +134,7 @@ ON_EACH_DRIVER(a_dropped_stream_closes_as_soon_as_its_data_is_sent) {
     BOOST_TEST((l.run(time_to_end_of_stream()) < 2s));
 }
 
-ON_EACH_DRIVER(cancelling_a_write_with_more_than_16_mib_left_makes_later_writes_fail) {
+ON_EACH_DRIVER(cancelling_a_write_halfway_makes_later_writes_fail) {
     loop l(options_on(driver));
     BOOST_TEST((l.run(error_behind_a_write_cancelled_in_its_middle()) == errc::closed));
 }

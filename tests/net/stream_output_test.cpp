@@ -115,15 +115,11 @@ task<> write_nothing_and_close(stream& to) {
     co_await to.close();
 }
 
-/// Cancels a large, partly sent write. The stream copies all the unsent data, regardless of `write_limit_bytes`.
 task<> write_nothing_beyond_the_limit() {
     constexpr std::size_t large = 8'000'000;
     loop& here = co_await this_loop();
     stream_pair ends(here);
-    scope children(here);
-    children.spawn(write(ends.left, std::string(large, 'x')));
-    co_await sleep_for(10ms);
-    co_await children.close();
+    ends.left.enqueue(std::vector<std::byte>(large));
     BOOST_TEST(ends.left.queued_bytes() > stream_options().write_limit_bytes);
     const auto both = co_await when_all(read_to_end(ends.right), write_nothing_and_close(ends.left));
     BOOST_TEST(std::get<0>(both).size() == large + 1);

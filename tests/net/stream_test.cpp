@@ -258,10 +258,8 @@ task<> cancel_write_in_its_middle() {
     const std::string head = co_await read_text(ends.right, 1000);
     BOOST_TEST(head == std::string(1000, 'a'));
     co_await writer.close();
-    // The peer has received part of the cancelled write, so the stream completes that write before it sends "next".
-    const auto both =
-        co_await when_all(read_text(ends.right, too_large_to_fit - 1000 + 4), write(ends.left, "next"));
-    BOOST_TEST((std::get<0>(both) == std::string(too_large_to_fit - 1000, 'a') + "next"));
+    BOOST_TEST((ends.left.write_error() == errc::closed));
+    BOOST_TEST(ends.left.queued_bytes() == 0U);
     co_await ends.right.write("answer");
     const std::string answer = co_await read_text(ends.left, 6);
     BOOST_TEST(answer == "answer");
@@ -344,7 +342,7 @@ ON_EACH_DRIVER(a_cancelled_queued_write_is_not_sent) {
     l.run(cancel_queued_write());
 }
 
-ON_EACH_DRIVER(a_partially_sent_write_is_completed_after_a_cancellation) {
+ON_EACH_DRIVER(a_write_that_is_cancelled_halfway_ends_only_the_sending_side) {
     loop l(options_on(driver));
     l.run(cancel_write_in_its_middle());
 }

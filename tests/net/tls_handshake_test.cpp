@@ -1,6 +1,7 @@
 // Certificates, names, versions, sessions and hostile peers of TLS, in a simulated world.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/when_any.hpp>
 
@@ -453,7 +454,7 @@ public:
         SSL_set_connect_state(ssl_.get());
     }
 
-    /// Sends "hi", and reads until the connection ends.
+    /// Sends "hi", and reads until the connection ends or is reset.
     task<> talk(stream socket) {
         for (bool has_written = false;;) {
             if (!has_written && SSL_do_handshake(ssl_.get()) == 1) {
@@ -468,11 +469,11 @@ public:
                 const int size = BIO_read(SSL_get_wbio(ssl_.get()), buffer.data(), buffer.size());
                 co_await socket.write(std::string_view(buffer.data(), static_cast<std::size_t>(size)));
             }
-            const std::span<const std::byte> bytes = co_await socket.read_some();
-            if (bytes.empty()) {
+            const auto bytes = co_await as_result(socket.read_some());
+            if (bytes.error() == std::errc::connection_reset || bytes->empty()) {
                 co_return;
             }
-            BIO_write(SSL_get_rbio(ssl_.get()), bytes.data(), static_cast<int>(bytes.size()));
+            BIO_write(SSL_get_rbio(ssl_.get()), bytes->data(), static_cast<int>(bytes->size()));
         }
     }
 
@@ -487,6 +488,7 @@ private:
 task<> answer(tls_stream& peer) {
     const std::string heard = co_await read_text(peer, 2);
     co_await peer.write(heard + " there");
+    co_await peer.close();
 }
 
 task<> serve_one(tls_lab& lab, stream socket, std::optional<tls_session>& agreed) {

@@ -193,8 +193,8 @@ bool accepted_needs_apply(const stream_options& options, address_family family) 
            (options.receive_buffer_bytes != 0 || options.send_buffer_bytes != 0);
 }
 
-void reset_on_close(int fd) noexcept {
-    const linger at_once{.l_onoff = 1, .l_linger = 0};
+void reset_on_close(int fd, bool resets) noexcept {
+    const linger at_once{.l_onoff = resets ? 1 : 0, .l_linger = 0};
     static_cast<void>(::setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once));
 }
 

@@ -47,8 +47,8 @@ void apply(int fd, const stream_options& options, address_family family);
 /// the listener. TCP sockets inherit all these options. Unix sockets do not inherit buffer sizes.
 [[nodiscard]] bool accepted_needs_apply(const stream_options& options, address_family family) noexcept;
 
-/// Makes close() drop unsent data and reset the connection.
-void reset_on_close(int fd) noexcept;
+/// Makes close() drop unsent data and reset the connection, or undoes that.
+void reset_on_close(int fd, bool resets = true) noexcept;
 
 /// See driver::unacknowledged_bytes().
 [[nodiscard]] std::size_t unacknowledged_bytes(int fd) noexcept;

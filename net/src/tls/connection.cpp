@@ -49,6 +49,14 @@ std::optional<std::size_t> tls_connection::take_into(std::span<std::byte> out) {
     return filled > 0 || engine.has_peer_closed() ? std::optional(filled) : std::nullopt;
 }
 
+bool tls_connection::receive_reset(std::error_code error) noexcept {
+    if (error != std::errc::connection_reset || !engine.options().requires_close_notify) {
+        return false;
+    }
+    engine.receive({});
+    return true;
+}
+
 void tls_connection::put_back(std::span<const std::byte> data) noexcept {
     PHOENIX_ASSERT(unread_.empty(), "data is put back only after a read has taken all", unread_.size());
     try {
@@ -62,18 +70,16 @@ void tls_connection::put_back(std::span<const std::byte> data) noexcept {
 
 // --- Writing.
 
-void tls_connection::throw_write_error() const {
+failure tls_connection::write_failure() const noexcept {
     if (!socket.is_open() || has_output_ended_) {
-        throw_error(errc::closed, "write");
+        return {errc::closed, "write"};
     }
-    engine.throw_if_failed();
-    throw_error(socket.write_error(), "write");
+    return engine.has_failed() ? failure(engine.error()) : failure(socket.write_error(), "write");
 }
 
 bool tls_connection::try_append(std::span<const std::byte> data) {
     gathered.allow(0);
-    check_writable();
-    if (writing.available() == 0 || data.size() > room()) {
+    if (!is_writable() || writing.available() == 0 || data.size() > room()) {
         return false;
     }
     append(data);
@@ -104,7 +110,7 @@ void tls_connection::append(std::span<const std::byte> data) {
 }
 
 void tls_connection::seal() {
-    if (const std::span<const std::byte> data = gathered.take(); !data.empty()) {
+    if (const std::span<const std::byte> data = gathered.take(); !data.empty() && !engine.has_failed()) {
         engine.write(data);
     }
 }
@@ -128,10 +134,13 @@ void tls_connection::end_output() noexcept {
     has_output_ended_ = true;
     try {
         seal();
-        if (!is_within_write) {
-            engine.close();
-        }
     } catch (...) { // NOLINT(bugprone-empty-catch): the engine keeps its error for the next call
+    }
+}
+
+void tls_connection::allow_clean_end() noexcept {
+    if (has_queued_close_notify && socket.is_open()) {
+        socket.set_incomplete(false);
     }
 }
 

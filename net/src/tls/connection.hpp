@@ -26,10 +26,14 @@ public:
     tls_connection(stream connected, std::shared_ptr<tls_setup> setup,
                    const std::optional<tls_engine::target>& server);
 
-    // --- Reading. Results are valid until the next call. An empty result is the end; std::nullopt means "needs input".
+    // --- Reading. Results are valid until the next call. An empty result is the end. std::nullopt means that the
+    // engine needs input, unless it has a read_failure().
 
     [[nodiscard]] std::optional<std::span<const std::byte>> take();
     [[nodiscard]] std::optional<std::size_t> take_into(std::span<std::byte> out);
+
+    /// Returns true if the socket's `error` is a reset that counts as a truncation. The engine then knows of the end.
+    [[nodiscard]] bool receive_reset(std::error_code error) noexcept;
 
     /// Makes the next read begin with `data`. Resets the socket if no memory is left.
     /// Precondition: no data that was put back is left.
@@ -37,13 +41,12 @@ public:
 
     // --- Writing.
 
-    /// Throws the error that keeps the connection from sending, if there is one.
-    void check_writable() const {
-        if (!socket.is_open() || has_output_ended_ || engine.has_failed() || socket.write_error())
-            [[unlikely]] {
-            throw_write_error();
-        }
+    [[nodiscard]] bool is_writable() const noexcept {
+        return socket.is_open() && !has_output_ended_ && !engine.has_failed() && !socket.write_error();
     }
+
+    /// Precondition: the connection is not writable.
+    [[nodiscard]] failure write_failure() const noexcept;
 
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
         return socket.queued_bytes() + gathered.size();
@@ -55,7 +58,7 @@ public:
         return limit - std::min(limit, queued_bytes());
     }
 
-    /// Queues data, unless it exceeds room() or another writer waits. Throws like check_writable().
+    /// Queues data, unless it exceeds room(), another writer waits, or the connection is not writable.
     [[nodiscard]] bool try_append(std::span<const std::byte> data);
 
     /// Queues data, even beyond room(). A remainder that does not fill a record is encrypted at the end of the loop's turn.
@@ -64,8 +67,11 @@ public:
     /// Encrypts that remainder now.
     void seal();
 
-    /// Refuses later writes. Sends close_notify, unless a write was left incomplete.
+    /// Encrypts the remainder, and refuses later writes. Does not send close_notify.
     void end_output() noexcept;
+
+    /// Lets the socket end without a reset, if close_notify was queued.
+    void allow_clean_end() noexcept;
 
     /// Not open after the tls_stream was closed.
     stream socket;
@@ -77,14 +83,12 @@ public:
     /// exception: after an error of the socket, the allowance lasts until the end of the turn.
     open_record gathered;
 
-    /// True while only a part of a write is queued.
-    bool is_within_write = false;
+    bool has_queued_close_notify = false;
 
 private:
     static void seal_at_end_of_turn(runnable& self) noexcept;
 
     void send(std::span<const std::byte> bytes) override;
-    [[noreturn]] void throw_write_error() const;
 
     /// Null while the connection is idle.
     std::unique_ptr<record_pool::buffer> decrypted_;

@@ -349,14 +349,13 @@ void tls_engine::release_buffers() noexcept {
 }
 
 bool tls_engine::shake_hands() {
-    throw_if_failed();
+    PHOENIX_ASSERT(!has_failed(), "a handshake ends with its first error");
     forget_earlier_errors();
     if (const int result = SSL_do_handshake(ssl_.get()); result != 1) {
         handle_error(result);
-        throw_if_failed();
-        if (has_input_ended_ || has_peer_closed_) {
-            throw_error(errc::end_of_stream,
-                        "expected the rest of the handshake; the peer may not speak TLS");
+        if (!failure_ && (has_input_ended_ || has_peer_closed_)) {
+            failure_ = std::make_exception_ptr(std::system_error(
+                errc::end_of_stream, "expected the rest of the handshake; the peer may not speak TLS"));
         }
         return false;
     }
@@ -379,13 +378,22 @@ std::size_t tls_engine::read(std::span<std::byte> out) {
         has_unread_data_ = filled == out.size() && SSL_pending(ssl_.get()) > 0;
         message_credit_ = std::min(message_credit_ + (count > 0 ? 1U : 0U), message_credit_max);
     }
-    if (filled == 0 && !has_peer_closed_) {
-        throw_if_failed();
-        if (has_input_ended_) {
-            throw_error(tls_errc::truncated, "read");
-        }
+    if (filled == 0 && has_input_ended_ && !failure_ && !options().requires_close_notify &&
+        !has_partial_record()) {
+        has_peer_closed_ = true;
     }
     return filled;
+}
+
+std::optional<failure> tls_engine::read_failure() const noexcept {
+    if (failure_) {
+        return failure(failure_);
+    }
+    if (has_input_ended_) {
+        return failure(tls_errc::truncated,
+                       has_partial_record() ? "a TLS record is only half written" : "read");
+    }
+    return std::nullopt;
 }
 
 bool tls_engine::has_partial_record() const noexcept {

@@ -1,13 +1,14 @@
 // One side of a TLS connection, as a state machine without I/O.
 //
 //   tls_engine engine(setup, out, now, server);
-//   while (!engine.shake_hands()) { engine.receive(next_bytes()); }
+//   while (!engine.shake_hands() && !engine.has_failed()) { engine.receive(next_bytes()); }
 //   engine.write(request);                        // calls out.send()
 //
-// Errors are thrown as std::system_error with a tls_errc. The first error is final: later calls throw it again.
+// Errors are std::system_error with a tls_errc. The first error is final. shake_hands() and read() only record it.
 #pragma once
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/detail/failure.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/context.hpp>
 
@@ -72,12 +73,15 @@ public:
         has_input_ended_ = bytes.empty();
     }
 
-    /// Returns true once the handshake is complete, and false if it needs input.
+    /// Returns true once the handshake is complete, and false if it needs input or has_failed().
     [[nodiscard]] bool shake_hands();
 
-    /// Decrypts as much as fits. Returns the number of bytes: 0 if it needs input, or if has_peer_closed(). Data from
-    /// before an error is returned before the error is thrown.
+    /// Decrypts as much as fits. Returns the number of bytes: 0 if it needs input, if has_peer_closed(), or after an
+    /// error. Data from before an error is returned first. Precondition: `out` is not empty.
     [[nodiscard]] std::size_t read(std::span<std::byte> out);
+
+    /// Returns the error that has kept read() from returning data, if there is one.
+    [[nodiscard]] std::optional<failure> read_failure() const noexcept;
 
     /// Sends one record. Precondition: `data` has 1 to record_bytes_max bytes.
     void write(std::span<const std::byte> data);
@@ -89,9 +93,12 @@ public:
 
     [[nodiscard]] bool has_peer_closed() const noexcept { return has_peer_closed_; }
 
+    /// A truncated input still allows writes, and does not count as a failure.
     [[nodiscard]] bool has_failed() const noexcept { return failure_ != nullptr; }
 
-    /// Throws if has_failed(). A truncated input still allows writes, and does not count as a failure.
+    /// Null unless has_failed().
+    [[nodiscard]] const std::exception_ptr& error() const noexcept { return failure_; }
+
     void throw_if_failed() const {
         if (failure_) [[unlikely]] {
             std::rethrow_exception(failure_);
@@ -99,8 +106,6 @@ public:
     }
 
     [[nodiscard]] tls_session session() const;
-
-    [[nodiscard]] bool has_partial_record() const noexcept;
 
     /// Throws if a handshake at `now`, with the authorities and revocations of `trusted`, would refuse the peer.
     void verify_peer(const tls_setup& trusted, wall_time now) const;
@@ -132,6 +137,9 @@ private:
 
     void set_server(const target& server);
     [[nodiscard]] bool can_resume(SSL_SESSION& session) const noexcept;
+
+    /// True if the input that was read so far ends inside a record.
+    [[nodiscard]] bool has_partial_record() const noexcept;
 
     /// Makes this engine the tls_setup::active_engine.
     void become_active() noexcept;

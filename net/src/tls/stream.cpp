@@ -3,11 +3,11 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include "read_exactly.hpp"
 #include "tls/connection.hpp"
-
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <system_error>
@@ -16,153 +16,199 @@ namespace phoenix::net {
 
 namespace {
 
+using detail::fail_with;
+using detail::failure;
+using detail::failure_of;
 using detail::tls_connection;
 using shared_connection = std::shared_ptr<tls_connection>;
 
-/// The largest remainder of a cancelled write that is still queued, as in `stream`.
-constexpr std::size_t cancelled_bytes_max = std::size_t{16} << 20;
+[[nodiscard]] bool is_usable(const shared_connection& connection) noexcept {
+    return connection != nullptr && connection->socket.is_open();
+}
 
-tls_connection& opened(tls_connection* connection) {
-    if (connection == nullptr || !connection->socket.is_open()) {
-        throw_error(errc::closed, "the stream was closed or moved from");
+[[nodiscard]] failure not_usable() noexcept {
+    return {errc::closed, "the stream was closed or moved from"};
+}
+
+tls_connection& opened(const shared_connection& connection) {
+    if (!is_usable(connection)) {
+        not_usable().raise();
     }
     return *connection;
 }
 
-tls_connection& opened(const shared_connection& connection) {
-    return opened(connection.get());
-}
-
 // --- Reading.
-
-/// Keeps a task that goes on reading after the end of the stream from blocking the loop.
-[[nodiscard]] task<> share_turn(tls_connection* from) {
-    if (!from->socket.owner().take_inline_budget()) {
-        co_await yield();
-    }
-}
 
 [[nodiscard]] task<> complete_handshake(tls_connection* with) {
     while (!with->engine.shake_hands()) {
-        const std::span<const std::byte> bytes = co_await with->socket.read_some();
-        with->engine.receive(bytes);
+        if (with->engine.has_failed()) {
+            const failure reason(with->engine.error());
+            co_return co_await fail_with(reason);
+        }
+        const auto bytes = co_await as_result(with->socket.read_some());
+        if (!bytes) {
+            co_return co_await fail_with(failure_of(bytes));
+        }
+        with->engine.receive(*bytes);
     }
 }
 
-[[nodiscard]] task<std::span<const std::byte>> read_next(shared_connection from) {
+/// Returns the message of `error` without the text of its code, and with a colon before it; empty if nothing is left.
+[[nodiscard]] std::string cause_of(const std::exception_ptr& error) {
+    const std::system_error* const found = detail::system_error_in(error);
+    if (found == nullptr) {
+        return {};
+    }
+    std::string cause = found->what();
+    cause.resize(cause.size() - std::min(cause.size(), found->code().message().size() + 2));
+    return cause.empty() ? cause : ": " + cause;
+}
+
+[[nodiscard]] bool is_end(std::span<const std::byte> data) noexcept {
+    return data.empty();
+}
+
+[[nodiscard]] bool is_end(std::size_t bytes) noexcept {
+    return bytes == 0;
+}
+
+/// Receives until `take(connection)` returns a `Value`: data or a number of bytes, like tls_connection::take().
+template <class Value, class Take>
+task<Value> read_next(shared_connection from, Take take) {
     for (;;) {
-        if (const auto data = opened(from).take()) {
-            if (data->empty()) {
-                co_await share_turn(from.get());
-            }
-            co_return *data;
+        if (!is_usable(from)) {
+            co_return not_usable();
         }
-        const std::span<const std::byte> bytes = co_await from->socket.read_some();
-        from->engine.receive(bytes);
+        const std::optional<Value> taken = take(*from);
+        // A task that goes on reading after the end of the stream must not block the loop.
+        if (taken && is_end(*taken) && !from->socket.owner().take_inline_budget()) {
+            const auto resumed = co_await as_result(yield());
+            if (!resumed) {
+                co_return failure_of(resumed);
+            }
+        }
+        if (taken) {
+            co_return *taken;
+        }
+        if (std::optional<failure> reason = from->engine.read_failure()) {
+            co_return std::move(*reason);
+        }
+        const auto bytes = co_await as_result(from->socket.read_some());
+        if (bytes) {
+            from->engine.receive(*bytes);
+        } else if (!from->receive_reset(bytes.error())) {
+            co_return failure_of(bytes);
+        }
     }
 }
 
-[[nodiscard]] task<std::size_t> read_into(shared_connection from, std::span<std::byte> out) {
-    while (!out.empty()) {
-        if (const auto filled = opened(from).take_into(out)) {
-            if (*filled == 0) {
-                co_await share_turn(from.get());
-            }
-            co_return *filled;
-        }
-        const std::span<const std::byte> bytes = co_await from->socket.read_some();
-        from->engine.receive(bytes);
-    }
+[[nodiscard]] task<std::size_t> read_nothing() {
     co_return 0;
 }
 
-[[nodiscard]] task<> fill(shared_connection from, std::span<std::byte> out) {
-    std::size_t filled = 0;
-    try {
-        while (filled < out.size()) {
-            const std::size_t taken = co_await read_into(from, out.subspan(filled));
-            if (taken == 0) {
-                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", out.size() - filled));
-            }
-            filled += taken;
-        }
-    } catch (...) {
-        if (filled > 0) {
-            from->put_back(out.first(filled));
-        }
-        throw;
+[[nodiscard]] task<std::size_t> read_into(shared_connection from, std::span<std::byte> out) {
+    if (out.empty()) {
+        return read_nothing();
     }
+    return read_next<std::size_t>(std::move(from), [out](tls_connection& own) { return own.take_into(out); });
 }
 
 // --- Writing.
 
-/// Queues `data` as room becomes free, and removes the queued part from it.
-[[nodiscard]] task<> append_in_parts(tls_connection* to, std::span<const std::byte>* data) {
-    for (;;) {
-        to->check_writable();
+/// The data that a write has not queued yet. If only a part was queued, the destructor ends the sending side: the peer
+/// would take any later data for the rest.
+class unqueued_data {
+public:
+    unqueued_data(stream& socket, std::span<const std::byte> data) noexcept
+        : rest(data), socket_(socket), size_(data.size()) {}
+
+    unqueued_data(const unqueued_data&) = delete;
+    unqueued_data& operator=(const unqueued_data&) = delete;
+
+    ~unqueued_data() {
+        if (!rest.empty() && rest.size() < size_ && socket_.is_open()) {
+            socket_.abort_send();
+        }
+    }
+
+    std::span<const std::byte> rest;
+
+private:
+    stream& socket_;
+    const std::size_t size_;
+};
+
+/// Queues `data` as room becomes free.
+[[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
+    if (to == nullptr || !to->is_writable()) {
+        const failure reason = to == nullptr ? not_usable() : to->write_failure();
+        co_return co_await fail_with(reason);
+    }
+    const auto turn = co_await as_result(to->writing.acquire());
+    if (!turn) {
+        co_return co_await fail_with(failure_of(turn));
+    }
+    unqueued_data left(to->socket, data);
+    while (to->is_writable()) {
         // Whole records need no copy.
         const std::size_t room = to->room();
         const std::size_t part =
-            data->size() <= room ? data->size() : room - room % detail::tls_engine::record_bytes_max;
-        to->append(data->first(part));
-        *data = data->subspan(part);
-        to->is_within_write = !data->empty() && (to->is_within_write || part > 0);
-        if (data->empty()) {
+            left.rest.size() <= room ? left.rest.size() : room - room % detail::tls_engine::record_bytes_max;
+        to->append(left.rest.first(part));
+        left.rest = left.rest.subspan(part);
+        if (left.rest.empty()) {
             co_return;
         }
         to->seal();
-        co_await to->socket.flush();
-    }
-}
-
-[[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
-    const semaphore::permit turn = co_await to->writing.acquire();
-    try {
-        try {
-            co_await append_in_parts(to.get(), &data);
-        } catch (const std::system_error& e) {
-            if (!is_canceled(e.code()) || !to->is_within_write || data.size() > cancelled_bytes_max) {
-                throw;
-            }
-            opened(to).append(data);
-            to->is_within_write = false;
+        const auto flushed = co_await as_result(to->socket.flush());
+        if (!flushed) {
+            co_return co_await fail_with(failure_of(flushed));
         }
-    } catch (...) {
-        // No later data may follow the fragment.
-        if (to->is_within_write) {
-            to->end_output();
-        }
-        throw;
     }
+    co_return co_await fail_with(to->write_failure());
 }
 
 /// Waits for the earlier writes. With `ends_output`, also sends close_notify.
 [[nodiscard]] task<> flush_all(shared_connection to, bool ends_output) {
+    if (!is_usable(to)) {
+        co_return co_await fail_with(not_usable());
+    }
     // Even an acquire() that succeeds may let other tasks run first. Their writes must wait.
-    opened(to).gathered.allow(0);
+    to->gathered.allow(0);
     {
-        const semaphore::permit turn = co_await to->writing.acquire();
-        if (opened(to).is_within_write) {
-            throw_error(errc::closed, "flush: an earlier write has failed halfway");
+        const auto turn = co_await as_result(to->writing.acquire());
+        if (!turn || !is_usable(to)) {
+            const failure reason = turn ? not_usable() : failure_of(turn);
+            co_return co_await fail_with(reason);
         }
         to->seal();
         if (ends_output) {
             to->end_output();
+            to->engine.close();
+            to->has_queued_close_notify = !to->engine.has_failed();
         }
-        to->engine.throw_if_failed();
+        if (to->engine.has_failed()) {
+            const failure reason(to->engine.error());
+            co_return co_await fail_with(reason);
+        }
     }
-    co_await to->socket.flush();
+    const auto flushed = co_await as_result(to->socket.flush());
+    if (!flushed) {
+        co_return co_await fail_with(failure_of(flushed));
+    }
+    to->allow_clean_end();
 }
 
 // --- Closing.
 
 void close_in_background(const shared_connection& gone) noexcept {
-    if (gone == nullptr || !gone->socket.is_open()) {
+    if (!is_usable(gone)) {
         return;
     }
     // In a forked child, the connection belongs to the parent.
     if (gone->socket.owner().backend().is_usable()) {
         gone->end_output();
+        gone->allow_clean_end();
     }
     const stream closed = std::move(gone->socket);
 }
@@ -187,7 +233,7 @@ task<tls_stream> tls_stream::accept(stream socket, const tls_context& context) {
 task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::tls_setup> setup,
                                          std::optional<std::string> server_name, bool checks_name) {
     if (!socket.is_open()) {
-        throw_error(errc::closed, "TLS handshake");
+        co_return failure(errc::closed, "TLS handshake");
     }
     const std::string address = socket.peer_address();
     std::optional<detail::tls_engine::target> server;
@@ -195,21 +241,20 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
         server = detail::tls_engine::target{*server_name, address, checks_name};
     }
     tls_stream made(std::make_shared<tls_connection>(std::move(socket), setup, server));
-    try {
-        co_await with_deadline(complete_handshake(made.connection_.get()),
-                               setup->options().handshake_timeout);
-    } catch (const std::system_error& e) {
-        const std::string peer = server_name ? *server_name + " at " + address : address;
-        // The message of a std::system_error ends with the text of its code.
-        std::string cause = e.what();
-        cause.resize(cause.size() - std::min(cause.size(), e.code().message().size() + 2));
-        if (e.code() == errc::timed_out) {
-            throw_error(tls_errc::handshake_timed_out, "TLS handshake with " + peer);
-        }
-        throw_error(e.code(),
-                    fmt::format("TLS handshake with {}{}{}", peer, cause.empty() ? "" : ": ", cause));
+    tls_connection* const connection = made.connection_.get();
+    const nanoseconds timeout = setup->options().handshake_timeout;
+    const auto shaken = co_await as_result(with_deadline(complete_handshake(connection), timeout));
+    if (shaken) {
+        // Many clients, such as curl 7, take a mere end of the connection for success. None overlooks a reset.
+        connection->socket.set_incomplete(setup->options().requires_close_notify);
+        co_return made;
     }
-    co_return made;
+    const std::string what =
+        "TLS handshake with " + (server_name ? *server_name + " at " + address : address);
+    if (shaken.error() == errc::timed_out) {
+        co_return failure(tls_errc::handshake_timed_out, what);
+    }
+    co_return failure(shaken.error(), what + cause_of(connection->engine.error()));
 }
 
 tls_stream& tls_stream::operator=(tls_stream&& other) noexcept {
@@ -238,7 +283,7 @@ void tls_stream::export_key(std::string_view label, std::span<std::byte> out) co
 }
 
 task<std::span<const std::byte>> tls_stream::read_some() {
-    return read_next(connection_);
+    return read_next<std::span<const std::byte>>(connection_, [](tls_connection& own) { return own.take(); });
 }
 
 task<std::size_t> tls_stream::read(std::span<std::byte> out) {
@@ -246,7 +291,10 @@ task<std::size_t> tls_stream::read(std::span<std::byte> out) {
 }
 
 task<> tls_stream::read_exactly(std::span<std::byte> out) {
-    return fill(connection_, out);
+    // The first function keeps the connection alive.
+    return detail::read_exactly(
+        out, [from = connection_](std::span<std::byte> rest) { return read_into(from, rest); },
+        [from = connection_.get()](std::span<const std::byte> data) { from->put_back(data); });
 }
 
 std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
@@ -255,20 +303,27 @@ std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
         if (const auto data = from.take()) {
             return data;
         }
+        if (const std::optional<failure> reason = from.engine.read_failure()) {
+            reason->raise();
+        }
         stream::read_some_awaiter reading = from.socket.read_some();
         if (!reading.await_ready()) {
             return std::nullopt;
         }
-        from.engine.receive(reading.await_resume());
+        if (!reading.await_failed()) {
+            from.engine.receive(reading.await_resume());
+        } else if (const failure reason = reading.await_failure(); !from.receive_reset(reason.code())) {
+            reason.raise();
+        }
     }
 }
 
 bool tls_stream::write_awaiter::try_append() const {
-    return opened(to_).try_append(data_);
+    return to_ != nullptr && to_->try_append(data_);
 }
 
 task<> tls_stream::write_awaiter::write_later() const {
-    return write_all(to_->shared_from_this(), data_);
+    return write_all(to_ != nullptr ? to_->shared_from_this() : nullptr, data_);
 }
 
 bool tls_stream::try_write(std::span<const std::byte> data) {
@@ -286,17 +341,15 @@ task<> tls_stream::shutdown_send() {
 task<> tls_stream::close() {
     // The stream stays open during the flush, since the peer may not read before this side does.
     const shared_connection closing = connection_;
-    try {
-        co_await flush_all(closing, true);
-    } catch (...) {
-        close_in_background(closing);
-        throw;
+    const auto flushed = co_await as_result(flush_all(closing, true));
+    close_in_background(closing);
+    if (!flushed) {
+        co_return co_await fail_with(failure_of(flushed));
     }
-    const stream closed = std::move(opened(closing).socket);
 }
 
 bool tls_stream::is_open() const noexcept {
-    return connection_ != nullptr && connection_->socket.is_open();
+    return is_usable(connection_);
 }
 
 void tls_stream::reset() noexcept {
@@ -307,10 +360,6 @@ void tls_stream::reset() noexcept {
 
 std::size_t tls_stream::queued_bytes() const noexcept {
     return connection_ != nullptr ? connection_->queued_bytes() : 0;
-}
-
-bool tls_stream::has_partial_record() const noexcept {
-    return connection_ != nullptr && connection_->engine.has_partial_record();
 }
 
 const stream& tls_stream::socket() const {

@@ -48,7 +48,7 @@ public:
     /// After a write that has failed or was cancelled, nothing more can be written.
     [[nodiscard]] net::task<> write(std::span<const std::byte> data) override;
 
-    [[nodiscard]] net::task<> flush() override { return inner_->flush(); }
+    [[nodiscard]] net::task<> finish() override { return inner_->finish(); }
 
     void reset() noexcept override;
 

@@ -67,6 +67,8 @@ std::unique_ptr<net::tls_context> link_credentials::make_context(const net::tls_
     options.protocols = {"phoenix"};
     // A resumed session lacks the certificates that are needed to verify a link again.
     options.resumes_sessions = false;
+    // A link ends with a bye. A node that stops cannot wait to send close_notify, and a reset could overtake its bye.
+    options.requires_close_notify = false;
     // session_options::handshake_deadline applies instead.
     options.handshake_timeout = std::chrono::hours(1);
     auto made = std::make_unique<net::tls_context>(single, options);

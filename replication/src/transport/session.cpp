@@ -465,7 +465,7 @@ net::task<> session::write() {
             }
         }
         if (ending_) {
-            co_await frames_.connection().flush();
+            co_await frames_.connection().finish();
             throw_end();
         }
         const net::monotonic_time idle_since = loop_.now();

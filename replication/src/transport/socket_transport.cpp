@@ -71,7 +71,7 @@ public:
         sent_bytes_ += data.size();
     }
 
-    [[nodiscard]] net::task<> flush() override { co_await stream_.flush(); }
+    [[nodiscard]] net::task<> finish() override { co_await stream_.flush(); }
 
     void reset() noexcept override {
         awaited_.reset();

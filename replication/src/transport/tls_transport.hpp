@@ -52,7 +52,7 @@ public:
     [[nodiscard]] bool try_write(std::span<const std::byte> data) override;
     [[nodiscard]] net::task<> write(std::span<const std::byte> data) override;
 
-    [[nodiscard]] net::task<> flush() override { return stream_.flush(); }
+    [[nodiscard]] net::task<> finish() override { return stream_.shutdown_send(); }
 
     void reset() noexcept override {
         awaited_.reset();
@@ -93,7 +93,7 @@ private:
 
     std::uint64_t received_bytes_ = 0;
     std::uint64_t sent_bytes_ = 0;
-    /// True if only some parts of a large write were sent. `stream_` sends each part completely or not at all.
+    /// True if only some parts of a large write were sent. `stream_` knows only of a part that is cut short.
     bool is_within_write_ = false;
 };
 

@@ -83,8 +83,9 @@ public:
     /// their data for the missing part.
     [[nodiscard]] virtual net::task<> write(std::span<const std::byte> data) = 0;
 
-    /// Waits until the kernel has taken all written data.
-    [[nodiscard]] virtual net::task<> flush() = 0;
+    /// Ends the output, and waits until the kernel has taken all of it. Without this call, a peer that uses TLS finds
+    /// the connection truncated. Nothing may be written afterwards.
+    [[nodiscard]] virtual net::task<> finish() = 0;
 
     /// Closes the connection immediately, and drops unsent data.
     virtual void reset() noexcept = 0;

@@ -184,8 +184,7 @@ task<> deadlines_of_streams() {
     text = co_await read_text(pair.client, 4);
     BOOST_TEST(text == "late");
 
-    // This write times out with over 16 MiB unsent, so it fails. A smaller remainder would be copied and sent later.
-    const std::vector<std::byte> large = pattern(20 << 20, 11);
+    const std::vector<std::byte> large = pattern(1 << 20, 11);
     co_await expect_timeout(write_all(pair.client, large), "write");
     // The peer has received only a part of the data, so the stream must refuse further writes.
     const std::error_code after = co_await code_of(write_text(pair.client, "x"));
@@ -472,7 +471,7 @@ CONFORMANCE_CASE(waiting_for_an_event_or_a_channel_or_a_semaphore_can_time_out, 
     row.open(loop_options())->run(deadlines_inside());
 }
 
-CONFORMANCE_CASE(cancelling_two_large_writes_stops_only_the_one_that_has_not_started, needs_nothing) {
+CONFORMANCE_CASE(two_large_writes_can_be_cancelled_in_any_order, needs_nothing) {
     const auto world = row.open(loop_options());
     for (const writes_end_by end : {writes_end_by::first_then_second, writes_end_by::second_then_first,
                                     writes_end_by::when_all, writes_end_by::loop_stop}) {
@@ -480,8 +479,11 @@ CONFORMANCE_CASE(cancelling_two_large_writes_stops_only_the_one_that_has_not_sta
         world->run(open_narrow_pair(pair));
         std::string manner;
         world->run(cancel_two_writes(pair->client, end, manner));
-        // The first write had sent some bytes when it was cancelled, so it succeeds. The second one had sent nothing.
-        BOOST_TEST((manner == "a was sent b stopped " || manner == "b stopped a was sent "), manner);
+        // The first write ends the sending side, so the second one fails unless it is stopped first.
+        const bool may_fail = end == writes_end_by::first_then_second || end == writes_end_by::loop_stop;
+        BOOST_TEST((manner == "a stopped b stopped " || manner == "b stopped a stopped " ||
+                    (may_fail && manner == "a stopped b failed ")),
+                   manner);
         world->run(expect_letters_a(pair->server));
     }
 }

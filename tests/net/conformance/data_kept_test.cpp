@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/line_reader.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -388,23 +389,29 @@ task<> cut_a_message() {
     listener door(here, endpoint::loopback_v4(0), narrow_listener());
     connection pair = co_await connect_pair(door, narrow());
     const std::vector<std::byte> first = pattern(3'000'000, 62);
-    const std::vector<std::byte> second = pattern(200'000, 63);
     const auto write = [](stream& to, std::span<const std::byte> data) -> task<> {
         co_await with_deadline(to.write(data), 3ms);
     };
-    // When the deadline passes, the start of the message has already been sent, so the stream sends the rest too.
-    const std::error_code begun = co_await code_of(write(pair.client, first));
-    BOOST_TEST(!begun);
-    // No part of this message has been sent when its deadline passes, so the message is dropped.
-    const std::error_code late = co_await code_of(write(pair.client, second));
+    scope writer(here);
+    writer.spawn(write_all(pair.client, first));
+    co_await read_once(pair.server);
+    // No part of this message has been sent when its deadline passes, so it has no effect.
+    const std::error_code late = co_await code_of(write(pair.client, first));
     check_code(late, errc::timed_out);
-    const auto finish = [](stream& to) -> task<> {
-        co_await to.write("end");
-        co_await to.close();
-    };
-    auto both = co_await when_all(read_to_end(pair.server), finish(pair.client));
-    BOOST_TEST((std::get<0>(both) == text_of(first) + "end"),
-               "found " << std::get<0>(both).size() << " bytes");
+    BOOST_TEST(!pair.client.write_error());
+    co_await writer.close();
+    BOOST_TEST(pair.client.queued_bytes() == 0U);
+    const std::error_code next = co_await code_of(write_text(pair.client, "end"));
+    check_code(next, errc::closed);
+    const std::error_code ending = co_await code_of(pair.client.shutdown_send());
+    check_code(ending, errc::closed);
+    co_await pair.server.write("answer");
+    const std::string answer = co_await read_text(pair.client, 6);
+    BOOST_TEST(answer == "answer");
+    const std::error_code closing = co_await code_of(pair.client.close());
+    check_code(closing, errc::closed);
+    const auto rest = co_await as_result(read_to_end(pair.server));
+    check_code(rest.error(), std::errc::connection_reset);
 }
 
 task<> end_too_late() {
@@ -464,7 +471,7 @@ CONFORMANCE_CASE(when_any_does_not_lose_semaphore_permits, needs_nothing) {
     row.open(loop_options())->run(race_permits());
 }
 
-CONFORMANCE_CASE(a_deadline_does_not_truncate_a_message, needs_nothing) {
+CONFORMANCE_CASE(the_peer_cannot_take_a_message_that_was_cut_short_for_a_whole_one, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(cut_a_message());
     world->run(end_too_late());

@@ -1,6 +1,7 @@
 // A closed stream delivers what was written, although its peer still sends.
 #include <phoenix/net/when_all.hpp>
 
+#include "../heap_in_use.hpp"
 #include "child.hpp"
 #include "machine.hpp"
 #include "suite.hpp"
@@ -82,6 +83,57 @@ task<> close_before_a_peer_that_never_ends() {
         co_await sleep_for(2ms);
     }
     BOOST_TEST((here.now() - began >= 30ms));
+}
+
+task<> close_before_a_peer_that_only_writes() {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0), {.accepted = {.close_timeout = 1h}});
+    connection pair = co_await connect_pair(door);
+    co_await pair.server.write("bye");
+    co_await pair.server.close();
+    for (int left = 100; left > 0 && !pair.client.write_error(); --left) {
+        co_await pair.client.write("a line for the log\n");
+        co_await sleep_for(10ms);
+    }
+    BOOST_TEST(static_cast<bool>(pair.client.write_error()));
+}
+
+/// Returns clients whose servers were destroyed with `bytes` of output each, after that had time to stall.
+task<std::vector<stream>> close_with_backlogs(std::size_t count, std::size_t bytes) {
+    loop& here = co_await this_loop();
+    listener_options patient = narrow_listener();
+    patient.accepted.close_timeout = 1h;
+    listener door(here, endpoint::loopback_v4(0), patient);
+    const std::vector<std::byte> answer(bytes);
+    std::vector<stream> clients;
+    while (clients.size() < count) {
+        connection pair = co_await connect_pair(door, narrow());
+        pair.server.enqueue(answer);
+        clients.push_back(std::move(pair.client));
+    }
+    for (int left = 10; left > 0; --left) {
+        co_await sleep_for(2ms);
+    }
+    co_return clients;
+}
+
+task<> close_with_too_much_output() {
+    const std::size_t before = testing::heap_in_use_bytes();
+    std::vector<stream> clients = co_await close_with_backlogs(9, 9 << 20);
+    // The limit of 32 MiB, the stream that exceeds it, and the spare blocks of the loop.
+    BOOST_TEST_REQUIRE(testing::heap_in_use_bytes() < before + (64 << 20));
+    loop& here = co_await this_loop();
+    BOOST_TEST(here.lingering_streams() == 4U);
+}
+
+/// Runs in a child process that may have 320 descriptors.
+task<> close_too_many_with_output() {
+    const std::size_t before = open_descriptors();
+    const std::vector<stream> clients = co_await close_with_backlogs(60, 100'000);
+    for (int left = 200; open_descriptors() > before + clients.size() + 320 / 16; --left) {
+        expect(left > 0, "expected closed streams to keep at most a sixteenth of the descriptors");
+        co_await sleep_for(5ms);
+    }
 }
 
 /// The server closes with 2 MB of output, and a close timeout of 2 s.
@@ -213,6 +265,15 @@ CONFORMANCE_CASE(peers_that_never_close_keep_only_a_few_descriptors_open, needs_
 
 CONFORMANCE_CASE(peers_that_never_read_cannot_use_up_the_descriptors, needs_kernel) {
     BOOST_TEST(run_with_limit(row, 320, &close_before_peers_that_never_read) == "");
+    BOOST_TEST(run_with_limit(row, 320, &close_too_many_with_output) == "");
+}
+
+CONFORMANCE_CASE(peers_that_never_read_cannot_use_up_the_memory, needs_nothing) {
+    row.open({.log = {.level = log_level::error}})->run(close_with_too_much_output());
+}
+
+CONFORMANCE_CASE(a_peer_that_only_writes_soon_learns_that_the_stream_was_closed, needs_nothing) {
+    row.open(loop_options())->run(close_before_a_peer_that_only_writes());
 }
 
 CONFORMANCE_CASE(the_end_of_a_loop_waits_for_delivery_but_not_for_the_peers_end, needs_kernel) {

@@ -1,5 +1,6 @@
 // A tls_stream behaves like a stream, on every driver. ../tls_handshake_test.cpp tests certificates and options.
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/scope.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "suite.hpp"
@@ -156,7 +157,9 @@ task<> small_writes_follow_a_move() {
     const std::error_code moved_from = co_await code_of(write_encrypted(*lab.client, "lost"));
     check_code(moved_from, errc::closed);
     std::string first;
-    co_await read_and_close(first_reader, first);
+    const std::error_code replaced = co_await code_of(read_to_end(first_reader, first));
+    check_code(replaced, tls_errc::truncated);
+    first_reader.reset();
     // By now, the first connection has been freed.
     co_await sleep_for(20ms);
     co_await writer.write(" again");
@@ -174,8 +177,25 @@ task<> destroyed_stream_delivers() {
     co_await lab.client->write("last words");
     lab.client.peer.reset();
     std::string arrived;
-    co_await read_to_end(*lab.server, arrived);
+    const std::error_code code = co_await code_of(read_to_end(*lab.server, arrived));
+    check_code(code, tls_errc::truncated);
     BOOST_TEST(arrived == "last words");
+}
+
+task<> end_without_close_notify(bool cuts_a_record) {
+    loop& here = co_await this_loop();
+    tls_lab lab(here, {.requires_close_notify = false});
+    co_await lab.greet();
+    co_await lab.client->write("whole");
+    co_await lab.client->flush();
+    if (cuts_a_record) {
+        BOOST_TEST(::send(lab.client->socket().native_descriptor(), "\x17\x03", 2, 0) == 2);
+    }
+    lab.client.peer.reset();
+    std::string arrived;
+    const std::error_code code = co_await code_of(read_to_end(*lab.server, arrived));
+    BOOST_TEST((code == (cuts_a_record ? make_error_code(tls_errc::truncated) : std::error_code())));
+    BOOST_TEST(arrived == "whole");
 }
 
 task<> send_and_vanish(task<tls_stream> handshake) {
@@ -294,22 +314,42 @@ task<> write_within(tls_stream& to, std::string_view text, nanoseconds timeout) 
     co_await with_deadline(to.write(text), timeout);
 }
 
-task<> cancelled_write_is_whole_or_absent() {
+task<> cancelled_write_fails() {
     loop& here = co_await this_loop();
     listener_options sockets = narrow_listener();
     sockets.accepted.write_limit_bytes = 20'000;
     tls_lab lab(here, tls_options(), sockets);
     co_await lab.greet();
     const std::string begun = text_of(pattern(400'000, 4));
-    // The first write is cancelled after its beginning was queued. The second one still waits for its turn.
-    const auto results = co_await when_all(code_of(write_within(*lab.client, begun, 20ms)),
-                                           code_of(write_within(*lab.client, "never", 1ms)));
-    const auto& [first, second] = results;
-    BOOST_TEST(!first);
-    check_code(second, errc::timed_out);
-    const std::string end = "end";
+    const std::error_code writing = co_await code_of(write_within(*lab.client, begun, 20ms));
+    check_code(writing, errc::timed_out);
+    // The driver may still have to give up a send.
+    co_await code_of(lab.client->flush());
+    BOOST_TEST(lab.client->queued_bytes() == 0U);
+    const std::error_code ending = co_await code_of(lab.client->shutdown_send());
+    check_code(ending, errc::closed);
+    lab.client.peer.reset();
     std::string arrived;
+    const std::error_code reading = co_await code_of(read_to_end(*lab.server, arrived));
+    check_code(reading, tls_errc::truncated);
+    BOOST_TEST(begun.starts_with(arrived));
+}
+
+task<> waiting_write_is_cancelled() {
+    loop& here = co_await this_loop();
+    listener_options sockets = narrow_listener();
+    sockets.accepted.write_limit_bytes = 20'000;
+    tls_lab lab(here, tls_options(), sockets);
+    co_await lab.greet();
+    const std::string begun = text_of(pattern(100'000, 4));
+    scope writer(here);
+    writer.spawn(write_encrypted(*lab.client, begun));
+    std::string arrived = co_await read_text(*lab.server, 1);
+    const std::error_code waiting = co_await code_of(write_within(*lab.client, "never", 1ms));
+    check_code(waiting, errc::timed_out);
+    const std::string end = "end";
     co_await when_all(send_and_end(*lab.client, end), read_to_end(*lab.server, arrived));
+    co_await writer.join();
     BOOST_TEST((arrived == begun + end));
 }
 
@@ -380,8 +420,13 @@ CONFORMANCE_CASE(small_tls_writes_go_to_the_connection_that_was_moved_into_the_s
     row.open(loop_options())->run(small_writes_follow_a_move());
 }
 
-CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_and_a_clean_end, needs_nothing) {
+CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_but_no_clean_end, needs_nothing) {
     row.open(loop_options())->run(destroyed_stream_delivers());
+}
+
+CONFORMANCE_CASE(an_option_lets_a_peer_omit_close_notify_but_not_cut_a_record, needs_nothing) {
+    row.open(loop_options())->run(end_without_close_notify(false));
+    row.open(loop_options())->run(end_without_close_notify(row.uses_kernel));
 }
 
 CONFORMANCE_CASE(a_tls_server_gets_the_data_of_a_client_that_has_not_waited_for_its_ticket, needs_nothing) {
@@ -409,8 +454,9 @@ CONFORMANCE_CASE(a_cancelled_tls_read_loses_nothing, needs_nothing) {
     row.open(loop_options())->run(cancelled_read_loses_nothing());
 }
 
-CONFORMANCE_CASE(a_cancelled_tls_write_is_sent_completely_or_not_at_all, needs_nothing) {
-    row.open(loop_options())->run(cancelled_write_is_whole_or_absent());
+CONFORMANCE_CASE(a_cancelled_tls_write_has_no_effect_or_ends_the_sending_side, needs_nothing) {
+    row.open(loop_options())->run(waiting_write_is_cancelled());
+    row.open(loop_options())->run(cancelled_write_fails());
 }
 
 CONFORMANCE_CASE(a_tls_stream_that_is_destroyed_within_a_write_ends_as_truncated, needs_nothing) {

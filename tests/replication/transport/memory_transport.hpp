@@ -91,9 +91,9 @@ public:
         }
     }
 
-    [[nodiscard]] net::task<> flush() override {
+    [[nodiscard]] net::task<> finish() override {
         while (!out_->data.empty()) {
-            check_reader("flush");
+            check_reader("finish");
             co_await out_->changed.wait();
         }
     }

@@ -1,5 +1,7 @@
 // The protection of links: authenticated frames, and TLS with certificates that are bound to node ids.
+#include <phoenix/net/byte_stream.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -271,17 +273,6 @@ net::task<> begin_tls(std::size_t connections, net::nanoseconds time) {
     co_await net::sleep_for(time);
 }
 
-template <class Stream>
-net::task<> pass_on(Stream* from, Stream* to) {
-    for (;;) {
-        const std::span<const std::byte> data = co_await from->read_some();
-        if (data.empty()) {
-            co_return;
-        }
-        co_await to->write(data);
-    }
-}
-
 /// Stands between one dialer and node 1, with a TLS connection to each.
 net::task<> intercept(net::loop& here, net::tls_credentials credentials) {
     const net::tls_context context(credentials);
@@ -290,12 +281,12 @@ net::task<> intercept(net::loop& here, net::tls_credentials credentials) {
     net::tls_stream dialer = co_await net::tls_stream::accept(std::move(accepted), context);
     net::stream dialled = co_await net::connect(first_node());
     net::tls_stream acceptor = co_await net::tls_stream::connect_to_any(std::move(dialled), context);
-    co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
+    co_await net::when_any(net::copy(dialer, acceptor), net::copy(acceptor, dialer));
 }
 
 net::task<> relay_one(net::stream dialer, net::endpoint target) {
     net::stream acceptor = co_await net::connect(target);
-    co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
+    co_await net::when_any(net::copy(dialer, acceptor), net::copy(acceptor, dialer));
 }
 
 /// Passes all connections on to `target`, unchanged.
@@ -360,6 +351,19 @@ net::task<std::span<const std::byte>> read_from(transport& source) {
     return made;
 }
 
+/// Reads until the connection fails, for at most a second. Returns no error after a clean end.
+net::task<std::error_code> error_after_input(transport& from) {
+    try {
+        for (bool has_ended = false; !has_ended;) {
+            const std::span<const std::byte> part = co_await net::with_deadline(read_from(from), 1s);
+            has_ended = part.empty();
+        }
+    } catch (const std::system_error& e) {
+        co_return e.code();
+    }
+    co_return std::error_code();
+}
+
 net::task<> cancel_large_tls_write(net::loop& here) {
     const test_authority root("root", lab_start);
     const link_credentials own(root.credentials_for(order_for(1)), certified_name("lab", 1));
@@ -374,19 +378,17 @@ net::task<> cancel_large_tls_write(net::loop& here) {
     const byte_string data(3'000'000, std::byte{1});
     net::scope writing(here);
     writing.spawn(sender->write(data));
-    std::span<const std::byte> part = co_await read_from(receiver);
+    co_await read_from(receiver);
     writing.cancel();
     co_await writing.drain();
-    const std::uint64_t sent = sender->sent_bytes();
-    BOOST_TEST_REQUIRE(sent < data.size());
-    while (receiver.received_bytes() < sent) {
-        part = co_await read_from(receiver);
-    }
+    BOOST_TEST_REQUIRE(sender->sent_bytes() < data.size());
+    const std::error_code while_open = co_await error_after_input(receiver);
+    BOOST_TEST((while_open == net::errc::timed_out));
     // The peer would take the bye for a further part of the unfinished frame.
     BOOST_TEST(!sender->try_write(session_closed(close_reason::leaving, "").bye().bytes()));
     sender.reset();
-    part = co_await read_from(receiver);
-    BOOST_TEST(part.empty());
+    const std::error_code at_end = co_await error_after_input(receiver);
+    BOOST_TEST((at_end == std::errc::connection_reset));
 }
 
 /// Ends the visit with `bye`, if there is one.

@@ -2,13 +2,13 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/detail/client_source.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "command_bench.hpp"
 #include <resp/login/login_throttle.hpp>
-#include <resp/protocol/client_stream.hpp>
 #include <resp/server/client_ports.hpp>
 
 #include <boost/test/unit_test.hpp>
@@ -33,7 +33,7 @@ constexpr std::uint16_t tls_port = 6380;
 
 /// A connection that collects all replies. "<end>" stands for the end of the connection.
 struct visitor {
-    std::optional<client_stream> peer;
+    std::optional<net::any_stream> peer;
     std::string received;
 };
 

@@ -118,10 +118,8 @@ net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uin
     return exchange_over(run, peer, all, number);
 }
 
-net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all, std::uint64_t number) {
-    // The plain stream saves a coroutine frame for each read and write.
-    return peer->plain() != nullptr ? exchange_over(run, peer->plain(), all, number)
-                                    : exchange_over(run, peer, all, number);
+net::task<> exchange(client_run* run, net::any_stream* peer, requests* all, std::uint64_t number) {
+    return exchange_over(run, peer, all, number);
 }
 
 } // namespace phoenix::bench

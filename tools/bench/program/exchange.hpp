@@ -3,9 +3,9 @@
 
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 
 #include <bench/workloads/workload.hpp>
-#include <resp/protocol/client_stream.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -36,7 +36,7 @@ public:
 /// measured from the time they were due, so a server pause shows up in every request that it delays (G. Tene,
 /// "coordinated omission").
 [[nodiscard]] net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uint64_t number);
-[[nodiscard]] net::task<> exchange(client_run* run, resp::client_stream* peer, requests* all,
+[[nodiscard]] net::task<> exchange(client_run* run, net::any_stream* peer, requests* all,
                                    std::uint64_t number);
 
 } // namespace phoenix::bench

@@ -33,11 +33,11 @@ namespace {
 struct redis_run {
     client_run& test;
     /// Capacity for all connections is reserved in advance, so that the streams never move.
-    std::vector<resp::client_stream> peers = {};
+    std::vector<net::any_stream> peers = {};
 };
 
 /// Opens a connection that is ready for requests.
-net::task<resp::client_stream> connect_to_redis(client_run* test) {
+net::task<net::any_stream> connect_to_redis(client_run* test) {
     auto& server = dynamic_cast<redis_server&>(test->server);
     net::stream socket = co_await server.connect();
     resp_client::connection made = co_await server.log_in(std::move(socket));
@@ -48,7 +48,7 @@ net::task<resp::client_stream> connect_to_redis(client_run* test) {
 net::task<> run_for_all_keys(client_run* test, std::string command) {
     constexpr std::size_t batch_bytes = 64 * 1024;
     constexpr std::chrono::seconds silence_max(10);
-    resp::client_stream peer = co_await connect_to_redis(test);
+    net::any_stream peer = co_await connect_to_redis(test);
     request_text request(command, test->wanted.bytes);
     random_values values(test->here.random());
     resp_client::reply_parser replies;
@@ -71,10 +71,11 @@ net::task<> run_for_all_keys(client_run* test, std::string command) {
             test->seen.prepared();
         }
     }
+    co_await peer.close();
 }
 
 /// Waits until the server has executed all requests that were sent, and has closed the connection.
-net::task<> finish(resp::client_stream* peer) {
+net::task<> finish(net::any_stream* peer) {
     try {
         co_await peer->shutdown_send();
         for (bool is_open = true; is_open;) {
@@ -95,7 +96,7 @@ net::task<> clean_up(redis_run* run) {
     client_run* const test = &run->test;
     try {
         std::vector<net::task<>> ends;
-        for (resp::client_stream& each : run->peers) {
+        for (net::any_stream& each : run->peers) {
             ends.push_back(finish(&each));
         }
         co_await net::with_deadline(net::when_all(std::move(ends)), finish_max);
@@ -109,8 +110,8 @@ net::task<> clean_up(redis_run* run) {
 }
 
 net::task<> request_on_one_connection(redis_run* run, std::uint64_t number) {
-    resp::client_stream made = co_await connect_to_redis(&run->test);
-    resp::client_stream& peer = run->peers.emplace_back(std::move(made));
+    net::any_stream made = co_await connect_to_redis(&run->test);
+    net::any_stream& peer = run->peers.emplace_back(std::move(made));
     redis_requests all(run->test.wanted, run->test.here.random());
     co_await exchange(&run->test, &peer, &all, number);
 }

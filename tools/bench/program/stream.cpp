@@ -1,6 +1,7 @@
 // The workload `stream`: messages in one direction, as fast as possible or at a fixed rate.
 //
 // Only the receiver counts messages. If the server is the sender, the client first sends each connection's number.
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
@@ -64,7 +65,11 @@ net::task<> answer_one_stream(server_run* run, net::stream peer) {
         co_await peer.read_exactly(request);
         co_await send_messages(&run->wanted, &run->seen, &peer, number % run->wanted.parallel);
     } else {
-        co_await receive_messages(&run->wanted, &run->seen, &peer);
+        const auto received = co_await net::as_result(receive_messages(&run->wanted, &run->seen, &peer));
+        // A client that stops within a message resets its connection. That is its usual end.
+        if (received.error() != std::errc::connection_reset) {
+            received.value();
+        }
     }
 }
 

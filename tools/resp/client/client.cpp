@@ -245,7 +245,9 @@ net::task<connector> connector::make(login_options options) {
     connector made(std::move(options));
     if (const std::optional<net::tls_files> files = tls_files_of(made.options_)) {
         const net::tls_credentials credentials = co_await net::read_credentials(*files);
-        made.tls_ = std::make_unique<net::tls_context>(credentials);
+        // RESP itself shows whether a reply is complete.
+        const net::tls_options lenient{.requires_close_notify = false};
+        made.tls_ = std::make_unique<net::tls_context>(credentials, lenient);
     }
     co_return made;
 }
@@ -260,12 +262,12 @@ net::task<connection> connector::log_in(net::stream socket, std::string address)
             options_.server_name.empty() ? net::host_and_port::parse(address).host : options_.server_name;
         try {
             net::tls_stream secure = co_await net::tls_stream::connect(std::move(socket), *tls_, name);
-            made.emplace(resp::client_stream(std::move(secure)));
+            made.emplace(std::move(secure));
         } catch (const std::system_error& e) {
             rethrow_as_refusal(e);
         }
     } else {
-        made.emplace(resp::client_stream(std::move(socket)));
+        made.emplace(std::move(socket));
     }
     if (!password_.empty()) {
         std::vector<std::string> auth{"AUTH", password_};

@@ -7,9 +7,8 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 #include <phoenix/net/tls/context.hpp>
-
-#include <resp/protocol/client_stream.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -102,7 +101,7 @@ private:
 
 class connection {
 public:
-    explicit connection(resp::client_stream server) noexcept : server_(std::move(server)) {}
+    explicit connection(phoenix::net::any_stream server) noexcept : server_(std::move(server)) {}
 
     /// Sends `command` and waits for its reply, of at most 1 MiB. Throws `refusal` if the reply is an error or is not
     /// RESP, or if the connection ends before its first reply. Throws std::runtime_error if it ends later. After any
@@ -110,12 +109,12 @@ public:
     [[nodiscard]] phoenix::net::task<reply> ask(std::vector<std::string> command);
 
     /// For requests and replies that the caller handles itself.
-    [[nodiscard]] resp::client_stream& stream() noexcept { return server_; }
+    [[nodiscard]] phoenix::net::any_stream& stream() noexcept { return server_; }
 
 private:
     [[nodiscard]] phoenix::net::task<reply> exchange(std::string request);
 
-    resp::client_stream server_;
+    phoenix::net::any_stream server_;
     bool has_replied_ = false;
 };
 

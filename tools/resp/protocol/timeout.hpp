@@ -22,4 +22,10 @@ template <class T>
     co_return std::nullopt;
 }
 
+/// For awaitables that are not tasks. `work` must be created and awaited in one expression.
+template <phoenix::net::detail::fresh_awaitable Awaitable>
+[[nodiscard]] auto try_within(Awaitable&& work, phoenix::net::nanoseconds timeout) {
+    return try_within(phoenix::net::detail::as_task(work), timeout);
+}
+
 } // namespace resp

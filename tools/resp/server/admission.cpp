@@ -9,10 +9,10 @@
 
 namespace resp {
 
-net::task<std::optional<client_stream>> admission::admit(net::stream socket, net::endpoint address,
-                                                         const net::tls_context* tls) {
+net::task<std::optional<net::any_stream>> admission::admit(net::stream socket, net::endpoint address,
+                                                           const net::tls_context* tls) {
     net::loop& here = co_await net::this_loop();
-    std::optional<client_stream> peer;
+    std::optional<net::any_stream> peer;
     if (tls == nullptr) {
         peer.emplace(std::move(socket));
     } else {
@@ -28,11 +28,12 @@ net::task<std::optional<client_stream>> admission::admit(net::stream socket, net
     }
     run_.access().count_rejected_connection();
     co_await peer->write(refusal);
+    co_await peer->close();
     co_return std::nullopt;
 }
 
-net::task<std::optional<client_stream>> admission::shake_hands(net::stream socket, net::endpoint address,
-                                                               const net::tls_context* tls) {
+net::task<std::optional<net::any_stream>> admission::shake_hands(net::stream socket, net::endpoint address,
+                                                                 const net::tls_context* tls) {
     net::loop& here = co_await net::this_loop();
     const client_source source(address);
     if (handshakes_.size() >= handshakes_max_ && !handshakes_.evict_for(source, here.now())) {
@@ -50,7 +51,7 @@ net::task<std::optional<client_stream>> admission::shake_hands(net::stream socke
         report_eviction("TLS handshake", address, here);
         co_return std::nullopt;
     }
-    co_return client_stream(std::move(std::get<0>(first)));
+    co_return net::any_stream(std::move(std::get<0>(first)));
 }
 
 std::string admission::try_to_admit(const net::endpoint& address, net::loop& here) {

@@ -1,7 +1,7 @@
 // Decides whether a new connection is served: the TLS handshake, protected mode, and the limit on clients.
 //
 //   admission entrance(run, options);
-//   std::optional<client_stream> peer = co_await entrance.admit(std::move(socket), address, tls);
+//   std::optional<net::any_stream> peer = co_await entrance.admit(std::move(socket), address, tls);
 //
 // If a limit is reached, a connection that has not completed its handshake or its login gives way to the new one. Each
 // refusal and eviction is logged and counted. Not thread-safe.
@@ -9,11 +9,11 @@
 
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 #include <phoenix/replication/detail/waiting_room.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
 #include <resp/login/login_throttle.hpp>
-#include <resp/protocol/client_stream.hpp>
 #include <resp/server/server.hpp>
 
 #include <chrono>
@@ -24,6 +24,8 @@
 #include <system_error>
 
 namespace resp {
+
+namespace net = phoenix::net;
 
 using phoenix::replication::detail::waiting_room;
 
@@ -39,8 +41,8 @@ public:
 
     /// Returns nothing if the client at `address` was refused. Otherwise, add it to the executor before the next wait,
     /// so that the limit on clients holds. `tls` is null for a plain connection. Throws the errors of the handshake.
-    [[nodiscard]] net::task<std::optional<client_stream>> admit(net::stream socket, net::endpoint address,
-                                                                const net::tls_context* tls);
+    [[nodiscard]] net::task<std::optional<net::any_stream>> admit(net::stream socket, net::endpoint address,
+                                                                  const net::tls_context* tls);
 
     /// An admitted client must have a seat here until its first login.
     [[nodiscard]] waiting_room& unauthenticated() noexcept { return unauthenticated_; }
@@ -55,7 +57,7 @@ public:
 
 private:
     /// Returns nothing if there is no room for the handshake, or if it is evicted.
-    [[nodiscard]] net::task<std::optional<client_stream>>
+    [[nodiscard]] net::task<std::optional<net::any_stream>>
     shake_hands(net::stream socket, net::endpoint address, const net::tls_context* tls);
     /// Makes room for a client. Returns the error for one that cannot be served, or an empty text.
     [[nodiscard]] std::string try_to_admit(const net::endpoint& address, net::loop& here);

@@ -117,7 +117,7 @@ net::task<bool> is_reached_within(replication::node& node, const replication::ca
 
 } // namespace
 
-client_connection::client_connection(server_state& all, net::loop& here, client_stream& peer,
+client_connection::client_connection(server_state& all, net::loop& here, net::any_stream& peer,
                                      const net::endpoint& address, std::uint64_t generation)
     : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
       requests_(all.options.requests, &replication::unstable::buffers(all.node)),
@@ -136,8 +136,8 @@ client_connection::client_connection(server_state& all, net::loop& here, client_
         all_.entrance.report_eviction("login", address, loop_);
         revoke("it has not logged in");
     });
-    if (plain_ == nullptr) {
-        certificate_.emplace(*all.certificates, peer.secure(), generation,
+    if (peer.tls() != nullptr) {
+        certificate_.emplace(*all.certificates, *peer.tls(), generation,
                              [this, address](const std::system_error& why) {
                                  all_.entrance.report_tls_failure(why, address, loop_);
                                  revoke("its certificate is no longer valid");
@@ -172,8 +172,6 @@ net::task<> client_connection::talk(net::scope& senders) {
             data = part.value_or(data);
         } else if (met_loading_ && !state_.has_subscriptions()) [[unlikely]] {
             data = co_await read_refused();
-        } else if (plain_ != nullptr) {
-            data = co_await plain_->read_some();
         } else {
             data = co_await peer_.read_some();
         }
@@ -193,6 +191,9 @@ net::task<> client_connection::talk(net::scope& senders) {
             free_request();
             // The client may have closed only its sending side, and may still be waiting for replies.
             co_await senders.join();
+            if (peer_.tls() != nullptr && is_in_pool()) {
+                co_await send_close_notify(peer_);
+            }
             co_return;
         }
         if (requests_.held_bytes() >= long_request_bytes) [[unlikely]] {
@@ -867,11 +868,7 @@ net::task<bool> client_connection::flush() {
     if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {
         for (std::string_view rest = reply_.bytes(); !rest.empty();) {
             const std::string_view part = rest.substr(0, copied_at_once);
-            if (plain_ != nullptr) {
-                co_await plain_->write(part);
-            } else {
-                co_await peer_.write(part);
-            }
+            co_await peer_.write(part);
             all_.run.traffic().sent_bytes += part.size();
             rest.remove_prefix(part.size());
         }

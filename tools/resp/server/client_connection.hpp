@@ -6,11 +6,11 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/stream.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 #include <phoenix/net/with_scope.hpp>
 
 #include <resp/commands/command.hpp>
 #include <resp/placed/placed_connection.hpp>
-#include <resp/protocol/client_stream.hpp>
 #include <resp/server/server_state.hpp>
 
 #include <cstddef>
@@ -27,7 +27,7 @@ namespace resp {
 class client_connection final : private reply_backlog {
 public:
     /// `generation` is that of the TLS context, if any, when the handshake began.
-    client_connection(server_state& all, net::loop& here, client_stream& peer, const net::endpoint& address,
+    client_connection(server_state& all, net::loop& here, net::any_stream& peer, const net::endpoint& address,
                       std::uint64_t generation);
     client_connection(const client_connection&) = delete;
     client_connection& operator=(const client_connection&) = delete;
@@ -162,9 +162,7 @@ private:
 
     server_state& all_;
     net::loop& loop_;
-    client_stream& peer_;
-    /// Null with TLS. Saves a coroutine frame for each read and write.
-    net::stream* const plain_ = peer_.plain();
+    net::any_stream& peer_;
     net::scope* senders_ = nullptr; ///< null unless talk() is running
     client_state state_;
     request_parser requests_;

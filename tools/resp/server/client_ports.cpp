@@ -12,6 +12,8 @@ client_ports::client_ports(port_options options) : options_(std::move(options)) 
         net::tls_options settings = options_.handshakes;
         // A resumed session lacks the client's chain, so its certificate could not be verified again.
         settings.resumes_sessions = settings.client_certificates == net::tls_client_certificates::ignored;
+        // Most Redis clients close without it, and RESP itself shows whether a request is complete.
+        settings.requires_close_notify = false;
         context_.emplace(options_.credentials, settings);
     }
 }

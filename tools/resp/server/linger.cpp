@@ -1,7 +1,9 @@
 #include <resp/server/linger.hpp>
 
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/result.hpp>
 
 #include <resp/protocol/timeout.hpp>
 
@@ -10,7 +12,7 @@
 
 namespace resp {
 
-net::task<bool> discard_input(client_stream& peer, const std::uint64_t& sent_bytes) {
+net::task<bool> discard_input(net::any_stream& peer, const std::uint64_t& sent_bytes) {
     // The longest time without a byte in either direction, and the longest time since the last byte was sent.
     constexpr net::nanoseconds silence_max = std::chrono::seconds(5);
     constexpr net::nanoseconds total_max = std::chrono::seconds(60);
@@ -34,6 +36,12 @@ net::task<bool> discard_input(client_stream& peer, const std::uint64_t& sent_byt
         discarded += input ? input->size() : 0;
     }
     co_return false;
+}
+
+net::task<> send_close_notify(net::any_stream& peer) {
+    constexpr net::nanoseconds patience = std::chrono::milliseconds(100);
+    [[maybe_unused]] const net::result<> sent =
+        co_await net::as_result(net::with_deadline(peer.shutdown_send(), patience));
 }
 
 } // namespace resp

@@ -103,7 +103,7 @@ net::task<> serve_client(net::stream socket, const net::tls_context* tls, server
     try {
         address = socket.peer_endpoint();
         const std::uint64_t generation = tls != nullptr ? tls->generation() : 0;
-        std::optional<client_stream> peer = co_await all->entrance.admit(std::move(socket), address, tls);
+        std::optional<net::any_stream> peer = co_await all->entrance.admit(std::move(socket), address, tls);
         if (peer) {
             client_connection client(*all, here, *peer, address, generation);
             co_await net::with_scope(&talk, &client);

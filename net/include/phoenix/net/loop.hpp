@@ -421,6 +421,9 @@ public:
     /// The number of closed streams that only wait for their peers. The streams keep it up to date.
     [[nodiscard]] std::size_t& lingering_streams() noexcept { return lingering_streams_; }
 
+    /// The memory that closed streams hold for output that the kernel has not taken, in bytes.
+    [[nodiscard]] std::size_t& lingering_bytes() noexcept { return lingering_bytes_; }
+
     /// False if only closed streams and listeners could still keep the loop, or the io_context around it, from ending.
     [[nodiscard]] bool has_tasks() const noexcept {
         return !destroying_ && (main_strand_ != nullptr || !roots_.empty());
@@ -504,6 +507,7 @@ private:
     bool main_was_stopped_ = false;
     std::size_t lingering_ = 0;
     std::size_t lingering_streams_ = 0;
+    std::size_t lingering_bytes_ = 0;
     std::size_t owned_ = 0;
     bool destroying_ = false;
     // True if the loop is destroyed on a thread where its driver cannot run. Timers then fire immediately.

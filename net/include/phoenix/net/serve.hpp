@@ -1,4 +1,4 @@
-// Runs a task for each connection of a listener.
+// Runs a task for each connection of a listener. net/tls/serve.hpp does the same with TLS.
 //
 //   task<> echo(stream peer);                  // the handler; its exceptions end only its own connection
 //
@@ -21,6 +21,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/stream.hpp>
@@ -75,12 +76,25 @@ private:
     nanoseconds pause_;
 };
 
+/// Awaits a task, and returns its exception or null, without throwing it.
+class exception_of : public owning_awaiter<void> {
+public:
+    explicit exception_of(task<>& work) : owning_awaiter(work) {}
+
+    [[nodiscard]] std::exception_ptr await_resume() const noexcept { return await_failure(); }
+};
+
 template <class Handler>
 task<> serve_one(server& owner, Handler& handler, stream peer, semaphore::permit) {
+    std::exception_ptr error;
     try {
-        co_await std::invoke(handler, std::move(peer));
+        task<> talk = std::invoke(handler, std::move(peer));
+        error = co_await exception_of(talk);
     } catch (...) {
-        owner.handler_failed(std::current_exception());
+        error = std::current_exception();
+    }
+    if (error) {
+        owner.handler_failed(error);
     }
 }
 
@@ -94,26 +108,35 @@ template <connection_handler Handler>
 task<> serve(listener& door, Handler handler, serve_options options) {
     loop& here = co_await this_loop();
     detail::server state(here, door, options);
-    std::exception_ptr failure;
+    std::optional<detail::failure> failure;
     try {
         for (;;) {
-            semaphore::permit index = co_await state.slots.acquire();
-            std::optional<stream> peer = co_await state.next();
+            auto slot = co_await as_result(state.slots.acquire());
+            if (!slot) {
+                failure = detail::failure_of(slot);
+                break;
+            }
+            auto accepted = co_await as_result(state.next());
+            if (!accepted) {
+                failure = detail::failure_of(accepted);
+                break;
+            }
+            std::optional<stream>& peer = *accepted;
             if (!peer) {
                 break;
             }
             state.connections.spawn(
-                detail::serve_one<Handler>(state, handler, std::move(*peer), std::move(index)));
+                detail::serve_one<Handler>(state, handler, std::move(*peer), std::move(*slot)));
         }
     } catch (...) {
-        failure = std::current_exception();
+        failure.emplace(std::current_exception());
     }
     if (failure) {
         state.connections.cancel();
     }
     co_await state.connections.drain();
     if (failure) {
-        std::rethrow_exception(failure);
+        co_return co_await detail::fail_with(*failure);
     }
 }
 

@@ -9,7 +9,7 @@
 //   }
 //
 // Only one coroutine at a time may read. Any number may write, and data is sent in the order of the calls. A cancelled
-// read consumes no data. A cancelled write is sent completely or not at all, unless it is very large (see write()). A
+// read consumes no data. A write that is cancelled halfway ends the sending side (see write()). A
 // stream must not outlive its loop, and may be used only on the loop's thread.
 #pragma once
 
@@ -65,8 +65,12 @@ public:
 
     /// Closes the connection in the background: sends the written data and the end of the stream, and discards the
     /// input until the peer has ended its side. If the data is not delivered within stream_options::close_timeout, it
-    /// may be lost, and the peer then sees a reset. The loop's destructor waits for the delivery, but not for the
-    /// peer's end. The connection also ends for other copies of the descriptor: use release() to hand it over.
+    /// may be lost, and the peer then sees a reset. That happens sooner if the loop's closed streams hold more than
+    /// 32 MiB of output, or a sixteenth of the process's descriptors. A peer that has acknowledged all data and goes on
+    /// sending is reset after about half a second.
+    ///
+    /// The loop's destructor waits for the delivery, but not for the peer's end. The connection also ends for other
+    /// copies of the descriptor: use release() to hand it over.
     ~stream() { let_go(); }
 
     [[nodiscard]] bool is_open() const noexcept { return core_ != nullptr; }
@@ -89,9 +93,8 @@ public:
     /// or too much output is queued (stream_options::write_limit_bytes), the write may instead wait until the kernel
     /// has taken the data. Throws errc::canceled, errc::closed, and the error of a failed connection.
     ///
-    /// If a write is cancelled before its first byte was sent, nothing is sent. If it is cancelled later, the stream
-    /// copies the unsent bytes, even beyond `write_limit_bytes`, and the write succeeds. But if more than 16 MiB are
-    /// left, or memory runs out, the write throws errc::canceled, and the stream can send nothing more.
+    /// If a write is cancelled before its first byte was sent, it has no effect. If it is cancelled later, it fails
+    /// too, and has the effect of abort_send().
     [[nodiscard]] write_awaiter write(std::span<const std::byte> data) noexcept;
     [[nodiscard]] write_awaiter write(std::string_view text) noexcept;
 
@@ -136,6 +139,15 @@ public:
     /// with flush(). Does nothing if there is a write_error(). On std::bad_alloc, a part of `data` may have been
     /// queued.
     void enqueue(std::span<const std::byte> data) { core_->sender().copy(data); }
+
+    /// Ends the sending side after an incomplete message, and drops the queued output. Writes, flush(), shutdown_send()
+    /// and close() then fail with errc::closed, but reads go on. Once the stream is closed, the peer sees a reset.
+    /// Unix sockets have no resets, so their peers see the end of the stream.
+    void abort_send() noexcept { core_->sender().abort(make_error_code(errc::closed)); }
+
+    /// While this is set, closing the stream still delivers the output, but then resets the connection instead of
+    /// ending it. The kernel resets it too if the process dies.
+    void set_incomplete(bool is_incomplete) noexcept { core_->set_incomplete(is_incomplete); }
 
     /// Makes the next read begin with a copy of `data`. Precondition: the last read was read_some(), and `data` is not
     /// a part of its result.

@@ -2,7 +2,7 @@
 //
 // The kernel answers input for a closed socket with a reset, and drops the output that the peer has not acknowledged.
 // So a stream closes in stages (RFC 9112, section 9.6): it sends its output, ends its sending side, and discards the
-// input until the peer ends its side too.
+// input until the peer ends its side too, or has had time to read the output.
 #pragma once
 
 #include <phoenix/net/detail/frame_pool.hpp>
@@ -43,6 +43,9 @@ public:
     /// Makes the stream close in stages even if it writes nothing itself, since a previous owner may have written.
     void assume_output() noexcept { has_inherited_output_ = true; }
 
+    /// See stream::set_incomplete().
+    void set_incomplete(bool is_incomplete) noexcept;
+
     /// True if no output is queued, and neither the driver nor the loop refers to this object.
     [[nodiscard]] bool is_at_rest() const noexcept { return receiver_.is_done() && sender_.is_done(); }
 
@@ -64,7 +67,7 @@ private:
         open,
         watched,   ///< open, and a coroutine waits in next_change()
         sending,   ///< abandoned, with queued output
-        lingering, ///< the kernel has all output, and the sending side has ended
+        lingering, ///< the kernel has all output, and the sending side has ended unless it is incomplete
         ending     ///< the socket is closed as soon as this object is at rest
     };
 
@@ -72,6 +75,8 @@ private:
 
     void advance() noexcept;
     void end(bool reset) noexcept;
+    void set_held_bytes(std::size_t bytes) noexcept;
+    [[nodiscard]] bool must_give_way(bool is_delivered) noexcept;
     static void check_delivery(timer& self) noexcept;
 
     loop& loop_;
@@ -80,6 +85,9 @@ private:
     phase phase_ = phase::open;
     bool reset_ = false;
     bool has_inherited_output_ = false;
+    bool is_incomplete_ = false;
+    // The number of checks that have found the output delivered and input discarded.
+    std::uint8_t discarding_checks_ = 0;
     stream_receiver receiver_;
     stream_sender sender_;
     event changed_;
@@ -89,6 +97,8 @@ private:
     monotonic_time deadline_;
     nanoseconds check_interval_{0};
     std::uint64_t milestone_ = 0;
+    // This stream's part of loop::lingering_bytes().
+    std::size_t held_bytes_ = 0;
 };
 
 } // namespace phoenix::net::detail

@@ -53,6 +53,9 @@ public:
     /// be called again after each operation.
     void discard() noexcept;
 
+    /// True if discard() or stop() has dropped any data.
+    [[nodiscard]] bool has_dropped_input() const noexcept { return has_dropped_input_; }
+
     /// Ends the operation in progress, without a loss of data. A waiting reader fails with errc::closed.
     void interrupt() noexcept;
 
@@ -103,6 +106,7 @@ private:
     bool avoids_lending_ = false;
     // True after discard() and stop().
     bool drops_input_ = false;
+    bool has_dropped_input_ = false;
 
     std::byte* own_buffer_ = nullptr;
     std::uint32_t own_received_ = 0;

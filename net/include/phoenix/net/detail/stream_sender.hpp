@@ -220,10 +220,6 @@ private:
     void note_sent(int result) noexcept;
     void consume(std::size_t bytes) noexcept;
     void pop_first() noexcept;
-    void pop_cancelled() noexcept;
-    /// Copies the unsent part of a cancelled, partly sent write. Returns false if that part is too long, or if memory
-    /// runs out.
-    [[nodiscard]] bool take_over(direct_write& writer) noexcept;
     void drop_cancelled() noexcept;
     void fail(std::error_code reason) noexcept;
     void wake_flushers() noexcept;

@@ -50,6 +50,10 @@ struct tls_options {
     /// Lets a client that connects again skip the certificates, for two hours after a full handshake. Early data
     /// (0-RTT) is never used.
     bool resumes_sessions = true;
+    /// If false, a connection may end between two records without close_notify: a read takes that for a clean end, and
+    /// a destroyed stream does not reset its connection. Anybody on the network can then cut the data short, so the
+    /// protocol itself must show in both directions whether a message is complete.
+    bool requires_close_notify = true;
     /// 1 ms to 1 h.
     std::chrono::milliseconds handshake_timeout{10'000};
     /// With TLS 1.3, the key for sending is replaced after this many records; 32 to 2^24. RFC 8446, section 5.5, limits

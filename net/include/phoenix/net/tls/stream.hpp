@@ -6,10 +6,13 @@
 //   const auto answer = co_await peer.read_some();
 //   co_await peer.close();
 //
+// Only close() and shutdown_send() end the stream cleanly. After any other end, the peer's read fails.
+//
 // The functions behave like those of `stream` (net/stream.hpp), also when they are cancelled; only the differences are
 // documented here. All of them may throw the errors of tls/context.hpp. After such an error, nothing more can be read.
 #pragma once
 
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/detail/tls/open_record.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/stream.hpp>
@@ -18,6 +21,7 @@
 
 #include <coroutine>
 #include <cstddef>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <span>
@@ -52,8 +56,9 @@ public:
     tls_stream(tls_stream&& other) noexcept = default;
     tls_stream& operator=(tls_stream&& other) noexcept;
 
-    /// Does the work of close() in the background. The peer sees a clean end, so call reset() first if the data is
-    /// incomplete.
+    /// Sends the written data in the background, but no close_notify: a destructor also runs after an exception, a
+    /// timeout or a stop, when the data is incomplete. Unless shutdown_send() was called, it then resets the connection
+    /// (see tls_options::requires_close_notify). The peer's last read throws tls_errc::truncated.
     ~tls_stream();
 
     [[nodiscard]] bool is_open() const noexcept;
@@ -69,7 +74,8 @@ public:
     void export_key(std::string_view label, std::span<std::byte> out) const;
 
     /// An empty span means that the peer has ended its side with close_notify, so all data has arrived. If the
-    /// connection ends without that, throws tls_errc::truncated after the last complete record.
+    /// connection ends or is reset without that, throws tls_errc::truncated after the last complete record (but see
+    /// tls_options::requires_close_notify).
     [[nodiscard]] task<std::span<const std::byte>> read_some();
     [[nodiscard]] task<std::size_t> read(std::span<std::byte> out);
     [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
@@ -79,11 +85,12 @@ public:
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read_some();
 
     /// The small writes of one turn of the loop share a record. A write that would exceed
-    /// stream_options::write_limit_bytes waits until the queue is empty, and again after each part of that size.
+    /// stream_options::write_limit_bytes waits until the queue is empty, and again after each part of that size. If it
+    /// is cancelled after its first part was queued, it ends the sending side.
     [[nodiscard]] write_awaiter write(std::span<const std::byte> data) noexcept;
     [[nodiscard]] write_awaiter write(std::string_view text) noexcept;
 
-    /// Like write(), but returns false, without any effect, instead of waiting.
+    /// Like write(), but returns false, without any effect, instead of waiting or reporting an earlier error.
     [[nodiscard]] bool try_write(std::span<const std::byte> data);
 
     [[nodiscard]] task<> flush();
@@ -91,16 +98,13 @@ public:
     /// Sends close_notify. Even a cancelled call may have ended the sending side.
     [[nodiscard]] task<> shutdown_send();
 
-    /// Sends close_notify, and then closes the stream below, as stream::close() does.
+    /// Sends close_notify, and then closes the stream below, as stream::close() does. In a task that was already
+    /// stopped, it closes the stream as the destructor does.
     [[nodiscard]] task<> close();
 
     void reset() noexcept;
 
     [[nodiscard]] std::size_t queued_bytes() const noexcept;
-
-    /// True if the input that was read so far ends inside a record. After tls_errc::truncated, this tells a broken
-    /// connection from a peer that merely omits close_notify.
-    [[nodiscard]] bool has_partial_record() const noexcept;
 
     /// The stream below, for its endpoints and its descriptor. Throws errc::closed if the stream is not open.
     [[nodiscard]] const stream& socket() const;
@@ -133,31 +137,28 @@ public:
 
     template <task_promise Promise>
     [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) {
-        return waiting_.emplace(write_later()).awaiter.await_suspend(awaiting);
+        task<> work = write_later();
+        return waiting_.emplace(work).await_suspend(awaiting);
     }
 
     void await_resume() {
         if (waiting_) [[unlikely]] {
-            waiting_->awaiter.await_resume();
+            waiting_->await_resume();
         }
     }
 
+    [[nodiscard]] bool await_failed() const noexcept { return waiting_ && waiting_->await_failed(); }
+
+    [[nodiscard]] std::exception_ptr await_failure() const noexcept { return waiting_->await_failure(); }
+
 private:
-    struct awaited_task {
-        explicit awaited_task(task<> made) noexcept
-            : work(std::move(made)), awaiter(std::move(work).operator co_await()) {}
-
-        task<> work;
-        task<>::awaiter awaiter;
-    };
-
     [[nodiscard]] bool try_append() const;
     [[nodiscard]] task<> write_later() const;
 
     detail::tls_connection* to_;
     detail::open_record* gathered_;
     std::span<const std::byte> data_;
-    std::optional<awaited_task> waiting_;
+    std::optional<detail::owning_awaiter<void>> waiting_;
 };
 
 inline tls_stream::write_awaiter tls_stream::write(std::span<const std::byte> data) noexcept {
