@@ -1,3 +1,4 @@
+#include <phoenix/codec/frame.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/flags.hpp>
 
