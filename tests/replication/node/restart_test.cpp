@@ -60,6 +60,22 @@ BOOST_AUTO_TEST_CASE(a_node_keeps_its_link_after_a_pause_longer_than_its_silence
     BOOST_TEST(!two.has_said("nothing came"));
 }
 
+BOOST_AUTO_TEST_CASE(answers_that_arrive_during_a_pause_beat_the_timeouts_of_the_node) {
+    test_cluster here;
+    here.add_mesh(5);
+    here.settle();
+    here[1]->open<crdt::grow_counter>("hits").update([](auto hits) { hits.increment(); });
+    // The peers answer only after the pause of node 1 has begun, but long before its timeout.
+    for (std::size_t peer = 2; peer <= 5; ++peer) {
+        here.world.pause(here.machine(peer), 200ms);
+    }
+    const auto written = here.spawn(here[1], here[1]->write_barrier(consistency_level::all, 1s));
+    here.world.run_for(100ms);
+    BOOST_TEST(!written->has_value());
+    here.world.pause(here.machine(1), 2s);
+    BOOST_TEST(here.await(written).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(a_whole_version_vector_fits_into_the_queue_for_control_frames) {
     // A new peer gets the whole version vector at once. If the queue cannot hold it, the session ends.
     BOOST_TEST(session_options().control_bytes_max >=
