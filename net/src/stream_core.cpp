@@ -86,7 +86,8 @@ void stream_core::advance() noexcept {
     if (phase_ != phase::ending) {
         // Input is discarded from the start, since the peer may not read before it has sent everything.
         receiver_.discard();
-        if (sender_.error() || (sender_.is_done() && receiver_.has_ended())) {
+        // The reset that ends an incomplete stream would drop the kernel's output, so it waits for the delivery.
+        if (sender_.error() || (sender_.is_done() && receiver_.has_ended() && !is_incomplete_)) {
             end(false);
         } else if (sender_.is_done() && phase_ == phase::sending) {
             phase_ = phase::lingering;

@@ -150,7 +150,8 @@ void stream_receiver::take_result(const op& ended) noexcept {
     if (is_stopped()) {
         drop_own_buffer();
     } else if (ended.kind == op_kind::recv) {
-        has_left_input_ = std::cmp_equal(ended.result, once_.buffer.size());
+        // Even a short result may be old: Asio reads at the submission, and the thread may stand still afterwards.
+        has_left_input_ = ended.result > 0;
         note_received(ended.result);
     } else {
         has_left_input_ = true;

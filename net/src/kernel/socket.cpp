@@ -203,6 +203,11 @@ std::size_t unacknowledged_bytes(int fd) noexcept {
     if (::ioctl(fd, SIOCOUTQ, &bytes) != 0 || bytes <= 0) {
         return 0;
     }
+    // After a reset, Linux still counts the output that it has dropped.
+    sockaddr_storage peer{};
+    if (socklen_t size = sizeof peer; ::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0) {
+        return 0;
+    }
     // A Unix socket counts what its peer has not read. But that data is in the peer's queue already.
     return socket_option(fd, SO_DOMAIN) == AF_UNIX ? 0 : static_cast<std::size_t>(bytes);
 }

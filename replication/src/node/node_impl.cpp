@@ -368,9 +368,12 @@ net::task<result<>> node_impl::until_durable() {
 net::task<> node_impl::tick_on(net::event* cause, std::optional<tick_group> only) {
     for (bool is_repeated = false;;) {
         co_await cause->wait();
-        // A tick of all protocols may have done the work since the wake-up, or may be about to do it. An overdue timer
-        // causes one when all links were read. An earlier tick would take peers whose frames still wait for silent.
-        if (next_tick_.is_overdue() || (only && (!cause->is_set() || work_.is_set()))) {
+        // Until the loop has read all links, a tick would take peers whose frames still wait for silent.
+        while (next_tick_.is_overdue()) [[unlikely]] {
+            co_await net::yield();
+        }
+        // A tick of all protocols may have done the work since the wake-up, or may be about to do it.
+        if (only && (!cause->is_set() || work_.is_set())) {
             cause->reset();
             continue;
         }

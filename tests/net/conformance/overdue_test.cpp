@@ -119,6 +119,19 @@ task<> read_long_messages(world* around) {
     co_await when_all(std::move(waits));
 }
 
+task<> send_in_halves(world* around, stream& to) {
+    co_await send_ahead(to, 10);
+    around->stand_still(3 * patience);
+}
+
+task<> read_halves(world* around) {
+    std::vector<connection> pairs = co_await connect_pairs(1);
+    // The first half is there when the read begins, and the second one arrives before the reader has seen the first.
+    co_await send_ahead(pairs[0].client, 10);
+    co_await when_all(within_deadline(read_bytes(pairs[0].server, 20)),
+                      send_in_halves(around, pairs[0].client));
+}
+
 task<> read_encrypted(world* around) {
     constexpr std::size_t size = 10'000;
     tls_lab lab(around->here());
@@ -298,6 +311,11 @@ CONFORMANCE_CASE(data_that_has_arrived_beats_an_overdue_deadline, needs_nothing)
         const auto world = row.open(loop_options());
         world->run(read_heartbeats(world.get(), 3, limited));
     }
+}
+
+CONFORMANCE_CASE(a_message_that_has_arrived_in_halves_beats_an_overdue_deadline, needs_nothing) {
+    const auto world = row.open(loop_options());
+    world->run(read_halves(world.get()));
 }
 
 // More connections than one poll reports and than there are receive buffers, and messages that need several receives.

@@ -227,6 +227,24 @@ task<> download(fate end) {
     co_await servers.close();
 }
 
+task<> download_after_half_close() {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    lab.client_socket = narrow();
+    co_await lab.greet();
+    co_await lab.client->shutdown_send();
+    std::string rows;
+    co_await read_to_end(*lab.server, rows);
+    // More than the client's buffer holds, so that a part waits in the server's kernel.
+    const std::string sent(40'000, 'x');
+    co_await lab.server->write(sent);
+    lab.server.peer.reset();
+    co_await sleep_for(20ms);
+    const std::error_code code = co_await code_of(read_to_end(*lab.client, rows));
+    check_code(code, tls_errc::truncated);
+    BOOST_TEST(rows.size() == sent.size());
+}
+
 /// The kernel must reset the connection of a process that dies, which closes the socket without any help.
 task<> check_kernel_resets() {
     loop& here = co_await this_loop();
@@ -305,6 +323,10 @@ CONFORMANCE_CASE(a_tls_transfer_ends_cleanly_only_if_its_sender_has_finished, ne
     for (const fate end : all_fates) {
         row.open(quiet())->run(download(end));
     }
+}
+
+CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_to_a_peer_that_has_ended_its_side, needs_nothing) {
+    row.open(quiet())->run(download_after_half_close());
 }
 
 CONFORMANCE_CASE(the_death_of_a_tls_sender_resets_its_connection_unless_it_has_finished, needs_kernel) {

@@ -2,6 +2,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
@@ -25,6 +26,7 @@
 #include <vector>
 
 #include <strings.h>
+#include <sys/socket.h>
 
 namespace phoenix::bench {
 
@@ -77,7 +79,13 @@ net::task<> run_for_all_keys(client_run* test, std::string command) {
 /// Waits until the server has executed all requests that were sent, and has closed the connection.
 net::task<> finish(net::any_stream* peer) {
     try {
-        co_await peer->shutdown_send();
+        const auto ended = co_await net::as_result(peer->shutdown_send());
+        if (ended.error() == net::errc::closed) {
+            // The end of the test has cut a request short. The server still executes the earlier ones.
+            ::shutdown(peer->socket().native_descriptor(), SHUT_WR);
+        } else {
+            ended.value();
+        }
         for (bool is_open = true; is_open;) {
             const std::span<const std::byte> data = co_await peer->read_some();
             is_open = !data.empty();

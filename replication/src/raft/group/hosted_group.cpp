@@ -642,6 +642,10 @@ net::task<result<receipt>> hosted_group::until_ended(waiting_operation& own) {
         net::event_timer timer(context_.loop, own.done);
         timer.set(own.deadline);
         co_await own.done.wait();
+        if (!own.result) [[unlikely]] {
+            // After a pause of the thread, the tick that applies the answers may be next in the queue.
+            co_await net::yield();
+        }
     } else if (invites_retry(own)) {
         co_await net::next_turn();
     }
@@ -682,13 +686,16 @@ net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string
     own->failure = failure_;
     wake();
     // A snapshot can begin to replace the state after `done` was set, so the condition is checked again.
+    bool is_last_look = false;
     while (own->failure.empty() && (own->index == log_index() || own->index > applied())) {
-        if (context_.loop.now() >= deadline) {
+        if (context_.loop.now() < deadline) {
+            own->done.reset();
+            co_await own->done.wait();
+        } else if (!std::exchange(is_last_look, true)) {
+            co_await net::yield(); // see until_ended()
+        } else {
             own->failure = "timed out: " + diagnose();
-            break;
         }
-        own->done.reset();
-        co_await own->done.wait();
     }
     if (!own->failure.empty()) {
         ++counters.failed_reads;
