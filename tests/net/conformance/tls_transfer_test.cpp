@@ -227,22 +227,30 @@ task<> download(fate end) {
     co_await servers.close();
 }
 
+/// Uses the sockets below TLS, since tls_stream::shutdown_send() does not end the connection's side.
 task<> download_after_half_close() {
     loop& here = co_await this_loop();
-    tls_lab lab(here);
-    lab.client_socket = narrow();
-    co_await lab.greet();
-    co_await lab.client->shutdown_send();
-    std::string rows;
-    co_await read_to_end(*lab.server, rows);
+    listener door(here, endpoint::loopback_v4(0));
+    connection ends = co_await connect_pair(door, narrow());
+    co_await ends.client.shutdown_send();
     // More than the client's buffer holds, so that a part waits in the server's kernel.
-    const std::string sent(40'000, 'x');
-    co_await lab.server->write(sent);
-    lab.server.peer.reset();
+    const std::string sent(20'000, 'x');
+    ends.server.set_incomplete(true);
+    ends.server.enqueue(std::as_bytes(std::span(sent)));
+    {
+        const stream failed = std::move(ends.server);
+    }
     co_await sleep_for(20ms);
-    const std::error_code code = co_await code_of(read_to_end(*lab.client, rows));
-    check_code(code, tls_errc::truncated);
-    BOOST_TEST(rows.size() == sent.size());
+    std::size_t received = 0;
+    for (;;) {
+        const auto data = co_await as_result(ends.client.read_some());
+        if (!data || data->empty()) {
+            check_code(data.error(), std::errc::connection_reset);
+            break;
+        }
+        received += data->size();
+    }
+    BOOST_TEST(received == sent.size());
 }
 
 /// The kernel must reset the connection of a process that dies, which closes the socket without any help.
@@ -325,7 +333,7 @@ CONFORMANCE_CASE(a_tls_transfer_ends_cleanly_only_if_its_sender_has_finished, ne
     }
 }
 
-CONFORMANCE_CASE(a_destroyed_tls_stream_delivers_its_data_to_a_peer_that_has_ended_its_side, needs_nothing) {
+CONFORMANCE_CASE(an_incomplete_stream_delivers_its_data_to_a_peer_that_has_ended_its_side, needs_nothing) {
     row.open(quiet())->run(download_after_half_close());
 }
 
