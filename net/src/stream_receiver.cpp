@@ -133,6 +133,9 @@ void stream_receiver::request_more() noexcept {
     if (has_left_input_) {
         loop_.expect_input();
     }
+    // Asio reads at the submission, and the thread may then stand still, so even a short result can leave input. Not so
+    // while timers are overdue: otherwise, they would wait for each further answer of a quick peer.
+    has_left_input_ = !loop_.has_overdue_timers();
     driver& backend = loop_.backend();
     if (backend.capabilities().recv_stream && backend.can_lend() && !avoids_lending_) {
         drop_own_buffer();
@@ -150,8 +153,7 @@ void stream_receiver::take_result(const op& ended) noexcept {
     if (is_stopped()) {
         drop_own_buffer();
     } else if (ended.kind == op_kind::recv) {
-        // Even a short result may be old: Asio reads at the submission, and the thread may stand still afterwards.
-        has_left_input_ = ended.result > 0;
+        has_left_input_ |= std::cmp_equal(ended.result, once_.buffer.size());
         note_received(ended.result);
     } else {
         has_left_input_ = true;

@@ -104,7 +104,7 @@ private:
     bool has_borrowed_ = false;
     // True if the next receive uses the stream's own buffer, although the driver may have some to lend.
     bool avoids_lending_ = false;
-    // True if the latest operation has ended with input, so that the socket may hold more.
+    // True if the socket may hold input that the latest operation has not taken.
     bool has_left_input_ = false;
     // True after discard() and stop().
     bool drops_input_ = false;
