@@ -55,6 +55,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/asio/bridge.hpp>
+#include <phoenix/net/byte_stream.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/cpu_set.hpp>
@@ -73,6 +74,7 @@
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/offload.hpp>
 #include <phoenix/net/parse_number.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/serve.hpp>
@@ -88,7 +90,9 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/net/tls/any_stream.hpp>
 #include <phoenix/net/tls/context.hpp>
+#include <phoenix/net/tls/serve.hpp>
 #include <phoenix/net/tls/stream.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/udp_socket.hpp>
