@@ -190,6 +190,15 @@ void loop::finish_turn() {
     }
 }
 
+[[gnu::always_inline]] inline void loop::run_round() noexcept {
+    // All that is ready runs, whatever the budget. Otherwise, the queue could grow faster than the turns shorten it.
+    const std::size_t count = ready_.size();
+    for (std::size_t left = count; left > 0; --left) {
+        ready_.pop().run();
+    }
+    spend(count);
+}
+
 void loop::work() noexcept {
     if (overdue_at_) [[unlikely]] {
         catch_up();
@@ -328,15 +337,6 @@ void loop::apply_stop() noexcept {
     if (roots_.empty()) {
         roots_emptied();
     }
-}
-
-void loop::run_round() noexcept {
-    // All that is ready runs, whatever the budget. Otherwise, the queue could grow faster than the turns shorten it.
-    const std::size_t count = ready_.size();
-    for (std::size_t left = count; left > 0; --left) {
-        ready_.pop().run();
-    }
-    spend(count);
 }
 
 void loop::drain_posts() noexcept {

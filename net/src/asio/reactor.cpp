@@ -132,7 +132,7 @@ private:
     /// Runs a turn, unless one is about to follow. A busy loop would otherwise spend a whole budget after each handler,
     /// while the other sockets wait.
     void poll_loop() noexcept {
-        if (collection_ == collection::none && !reactor_->is_waking()) {
+        if (!is_in_turn_ && collection_ == collection::none && !reactor_->is_waking()) {
             loop_->poll();
         }
     }
@@ -175,6 +175,8 @@ private:
     collection collection_ = collection::none;
     // True if the latest handler has completed an operation.
     bool has_completed_ = false;
+    // True while the loop itself runs the handlers, so that it needs no poll().
+    bool is_in_turn_ = false;
 };
 
 bool asio_driver::submit(op& operation) noexcept {
@@ -353,6 +355,7 @@ bool asio_driver::collect_input() noexcept {
 }
 
 void asio_driver::turn(monotonic_time deadline) {
+    is_in_turn_ = true;
     try {
         const bool waits = deadline > monotonic_time() && (deadline == no_deadline || deadline > now());
         if (waits && deadline != no_deadline) {
@@ -369,6 +372,7 @@ void asio_driver::turn(monotonic_time deadline) {
         loop_->log(log_level::error, "net.asio", "handler_threw",
                    "a handler in the io_context threw an exception: " + message_of(std::current_exception()));
     }
+    is_in_turn_ = false;
 }
 
 } // namespace
