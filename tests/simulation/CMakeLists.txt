@@ -94,3 +94,6 @@ set(journal "${CMAKE_CURRENT_BINARY_DIR}/journal")
 phoenix_command_test(simulation/journal sh -c "\"$1\" --seeds 7 --journal \"$2\" && grep -q 'all nodes hold the same' \"$2/delta-7.log\" \\
   && ! grep 'behaved differently' \"$2/delta-7.log\" && grep -q 'all nodes hold the same' \"$2/delta-7.html\""
   sh "$<TARGET_FILE:phoenix_sim>" "${journal}")
+
+# This sample takes three minutes beside other tests, too close to the usual limit. Each seed still has a limit of its own.
+set_tests_properties(simulation/strategies PROPERTIES TIMEOUT 900)
