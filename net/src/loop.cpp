@@ -19,9 +19,14 @@ namespace phoenix::net {
 
 namespace {
 
-// Maximum number of rounds for which overdue timers wait. Input needs two rounds to reach its reader, and one for each
-// task that passes it on. Without a limit, one busy socket would stop the timers.
-constexpr int catch_up_rounds_max = 16;
+// The rounds for which overdue timers wait. Input needs two rounds to reach its reader, and one for each task that
+// passes it on. Without a limit, one busy socket would stop the timers.
+constexpr int usual_catch_up_rounds = 16;
+
+// More input gathers in a longer pause, so each such period of it adds a round. The maximum is enough to empty a
+// receive buffer of Linux's largest default size, 6 MiB, in blocks of the default size.
+constexpr nanoseconds pause_per_round = std::chrono::milliseconds(4);
+constexpr int catch_up_rounds_max = 512;
 
 constexpr std::size_t kept_write_blocks = 256;
 
@@ -217,8 +222,16 @@ void loop::work() noexcept {
     } while (!ready_.empty() && inline_budget_ > 0);
 }
 
+bool loop::may_catch_up() const noexcept {
+    const int extra_rounds = catch_up_rounds_ - usual_catch_up_rounds;
+    // A slow catch-up counts as a pause of the next one. With half the time, each is shorter than the one before.
+    return extra_rounds < 0 ||
+           (catch_up_rounds_ < catch_up_rounds_max && extra_rounds < pause_ / pause_per_round &&
+            driver_->now() - *overdue_at_ < pause_ / 2);
+}
+
 void loop::catch_up() noexcept {
-    for (; catch_up_rounds_ > 0; --catch_up_rounds_) {
+    for (; is_collecting_ || may_catch_up(); ++catch_up_rounds_) {
         if (!is_collecting_ && std::exchange(expects_input_, false)) {
             is_collecting_ = !driver_->collect_input();
         }
@@ -287,12 +300,17 @@ void loop::begin_turn() noexcept {
     // A hosted loop gets here again if its turn was interrupted by the collection of input.
     if (!overdue_at_) [[likely]] {
         next_turn_polls_ = false;
+        // Without timers, the clock is not read, so the beginning of such a turn is unknown.
+        const monotonic_time previous_turn = std::exchange(now_, no_deadline);
         if (!timers_.empty() && (gave_up_ || timers_.next_deadline() <= now())) {
             // The clock is read before the input is collected, since the thread may stand still at any point. The
             // budget is renewed only when the timers fire, so that a busy task does not delay them by a second budget.
             overdue_at_ = gave_up_ ? no_deadline : now();
+            const monotonic_time since =
+                previous_turn != no_deadline ? previous_turn : timers_.next_deadline();
+            pause_ = gave_up_ ? nanoseconds(0) : *overdue_at_ - std::max(since, monotonic_time());
             timers_.close_at(*overdue_at_);
-            catch_up_rounds_ = catch_up_rounds_max;
+            catch_up_rounds_ = 0;
             expects_input_ = true;
         } else {
             inline_budget_ = options_.inline_budget;

@@ -130,12 +130,13 @@ void stream_receiver::request_more() noexcept {
     if (!can_request() || end_ != end_kind::open) {
         return;
     }
-    if (has_left_input_) {
+    // Asio reads at the submission, and the thread may then stand still, so even a short result can leave input. Not so
+    // within one turn: otherwise, overdue timers would wait for each further answer of a quick peer.
+    const auto turn = static_cast<std::uint32_t>(loop_.statistics().turns);
+    if (std::exchange(has_left_input_, false) || turn != requested_in_turn_) {
         loop_.expect_input();
     }
-    // Asio reads at the submission, and the thread may then stand still, so even a short result can leave input. Not so
-    // while timers are overdue: otherwise, they would wait for each further answer of a quick peer.
-    has_left_input_ = !loop_.has_overdue_timers();
+    requested_in_turn_ = turn;
     driver& backend = loop_.backend();
     if (backend.capabilities().recv_stream && backend.can_lend() && !avoids_lending_) {
         drop_own_buffer();

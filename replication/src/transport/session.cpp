@@ -206,9 +206,12 @@ net::task<> session::read(session_receiver& receiver) {
         } catch (const std::exception& e) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
-        if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
+        // After a pause, answers may wait behind the backlog, and their deadlines have passed.
+        const bool is_limited = !loop_.is_after_pause();
+        if (is_limited && is_object_part(received->kind()) && budget.spend(received->header().length))
+            [[unlikely]] {
             co_await net::next_turn();
-        } else if (share.spend(received->payload().size())) [[unlikely]] {
+        } else if (is_limited && share.spend(received->payload().size())) [[unlikely]] {
             co_await net::next_turn();
             share.resume();
         } else if (std::exchange(must_yield_, false)) [[unlikely]] {

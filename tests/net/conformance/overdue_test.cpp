@@ -132,6 +132,37 @@ task<> read_halves(world* around) {
                       send_in_halves(around, pairs[0].client));
 }
 
+task<> read_halves_after_input(world* around, stream& trigger, connection& pair) {
+    co_await read_once(trigger);
+    BOOST_TEST(around->here().has_overdue_timers());
+    co_await when_all(within_deadline(read_bytes(pair.server, 20)), send_in_halves(around, pair.client));
+}
+
+task<> sleep_patiently() {
+    co_await sleep_for(patience);
+}
+
+/// Like read_halves(), but the read begins while other timers wait for input.
+task<> read_halves_while_overdue(world* around) {
+    std::vector<connection> pairs = co_await connect_pairs(2);
+    co_await send_ahead(pairs[0].client, 10);
+    std::vector<task<>> waits = only(read_halves_after_input(around, pairs[1].server, pairs[0]));
+    waits.push_back(sleep_patiently());
+    co_await stand_still_during(around, std::move(waits), write_text(pairs[1].client, "!"));
+}
+
+task<> pause_for(world* around, nanoseconds time) {
+    around->stand_still(time);
+    co_return;
+}
+
+task<> read_many_blocks(world* around) {
+    constexpr std::size_t size = 40'000;
+    std::vector<connection> pairs = co_await connect_pairs(1);
+    co_await send_ahead(pairs[0].client, size);
+    co_await when_all(within_deadline(read_bytes(pairs[0].server, size)), pause_for(around, 600ms));
+}
+
 task<> read_encrypted(world* around) {
     constexpr std::size_t size = 10'000;
     tls_lab lab(around->here());
@@ -316,6 +347,13 @@ CONFORMANCE_CASE(data_that_has_arrived_beats_an_overdue_deadline, needs_nothing)
 CONFORMANCE_CASE(a_message_that_has_arrived_in_halves_beats_an_overdue_deadline, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(read_halves(world.get()));
+    world->run(read_halves_while_overdue(world.get()));
+}
+
+CONFORMANCE_CASE(a_message_of_many_blocks_beats_a_deadline_after_a_long_pause, needs_nothing) {
+    const auto world =
+        row.open(loop_options{.receive_buffers = 2, .receive_buffer_bytes = 1024, .write_block_bytes = 1024});
+    world->run(read_many_blocks(world.get()));
 }
 
 // More connections than one poll reports and than there are receive buffers, and messages that need several receives.

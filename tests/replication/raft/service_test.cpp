@@ -89,6 +89,19 @@ BOOST_AUTO_TEST_CASE(a_proposal_goes_to_the_next_leader_if_the_leader_of_an_idle
     }
 }
 
+BOOST_AUTO_TEST_CASE(answers_that_have_arrived_during_a_pause_beat_the_deadline_of_a_request) {
+    for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+        service_lab here({.seed = seed});
+        here.write(1, "tea");
+        BOOST_TEST_REQUIRE(here.leader() == 1U);
+        here.world.run_for(10ms);
+        const auto read = here.spawn(here[1], here.group(1).catch_up(20ms));
+        here.world.run_for(5us);
+        here.world.pause(here.machine(1), 50ms);
+        BOOST_TEST(here.await(read).is_ok(), "seed " << seed);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_proposal_that_is_lost_with_its_connection_is_repeated) {
     service_lab here;
     here.write(2, "tea");

@@ -11,6 +11,10 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
+#include <random>
+#include <ranges>
+
 namespace phoenix::replication::testing {
 
 BOOST_AUTO_TEST_SUITE(rpc_test)
@@ -119,6 +123,29 @@ BOOST_FIXTURE_TEST_CASE(no_handler_starts_after_its_subscription_has_ended, rpc_
         BOOST_TEST(failed(call(peer->options.id), outcome::rejected, errc::unknown_method));
         BOOST_TEST(await(first).value == "tea");
     }
+}
+
+BOOST_AUTO_TEST_CASE(after_a_pause_an_answer_behind_a_backlog_beats_its_deadline) {
+    net::sim::plan roomy;
+    roomy.connection_bytes = 8UL << 20U;
+    test_cluster cluster(1, roomy);
+    test_node& one = cluster.add();
+    test_node& two = cluster.add();
+    cluster.world.run_for(1s);
+    const subscription serving = two->rpc().serve(echo, &echo_despite_cancellation);
+    const auto pending = cluster.spawn(one, one->rpc().call(2, echo, "tea", 3s));
+    cluster.world.run_for(10ms);
+
+    cluster.world.pause(one.machine(), 4s);
+    std::mt19937 random(1);
+    two->open<crdt::or_set<std::string>>("large").update([&](auto set) {
+        for (std::string item(10'000, ' '); const int i : std::views::iota(0, 150)) {
+            std::ranges::generate(item, [&] { return static_cast<char>(random()); });
+            set.add(std::to_string(i) + item);
+        }
+    });
+    const text_result answer = cluster.await(pending);
+    BOOST_TEST(answer.value == "tea", answer.reason);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_call_waits_for_run_and_is_rejected_afterwards, rpc_lab) {

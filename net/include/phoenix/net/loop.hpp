@@ -359,6 +359,10 @@ public:
     /// True while timers are due, but wait for input that has arrived.
     [[nodiscard]] bool has_overdue_timers() const noexcept { return overdue_at_.has_value(); }
 
+    /// True while overdue timers wait for the input of a long pause. A reader that limits its work in each turn should
+    /// not do so then, or the messages behind its backlog would lose to their deadlines.
+    [[nodiscard]] bool is_after_pause() const noexcept { return overdue_at_ && pause_ >= long_pause; }
+
     /// Counts an await that does not suspend. Returns false if loop_options::inline_budget is used up in this turn.
     [[nodiscard]] bool take_inline_budget() noexcept {
         if (inline_budget_ == 0) {
@@ -510,6 +514,9 @@ private:
     void wake_host() noexcept;
     [[nodiscard]] bool has_remote_work() const noexcept;
     [[nodiscard]] bool prepare_to_sleep() noexcept;
+    [[nodiscard]] bool may_catch_up() const noexcept;
+
+    static constexpr nanoseconds long_pause = std::chrono::milliseconds(64);
 
     loop_options options_;
     logger logger_;
@@ -525,8 +532,10 @@ private:
     bool expects_input_ = false;
     bool is_collecting_ = false;
     std::size_t inline_budget_ = 0;
-    // The time at which timers were found to be due, until they have fired, and the rounds that may still precede them.
+    // The time at which timers were found to be due, until they have fired, the time for which the loop had not looked
+    // at its timers by then, and the rounds that have run since.
     std::optional<monotonic_time> overdue_at_;
+    nanoseconds pause_{0};
     int catch_up_rounds_ = 0;
     monotonic_time now_{};
     timer_queue timers_;

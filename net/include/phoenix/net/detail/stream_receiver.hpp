@@ -112,6 +112,8 @@ private:
 
     std::byte* own_buffer_ = nullptr;
     std::uint32_t own_received_ = 0;
+    // The low bits of the number of the turn in which the latest operation began.
+    std::uint32_t requested_in_turn_ = 0;
     bool own_is_large_ = false;
     bool own_was_filled_ = false;
     std::uint8_t short_receives_ = 0;
