@@ -51,7 +51,7 @@ task<> serve_session(listener& door, progress& so_far) {
 task<> hold_session(endpoint where, progress& so_far) {
     stream peer = co_await connect(where, narrow());
     ++so_far.steps;
-    const std::vector<std::byte> data = pattern(48 * 1024, 10);
+    const std::vector<std::byte> data = pattern(128 * 1024, 10);
     co_await peer.write(std::span(data).first(100));
     ++so_far.steps;
     co_await peer.flush();
