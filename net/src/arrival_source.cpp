@@ -99,6 +99,9 @@ bool arrival_waiter::begin(strand& waiting, std::coroutine_handle<> awaiting) no
         return false;
     }
     if (source_->is_ready()) {
+        if (source_->owner().take_read_budget()) {
+            return false;
+        }
         // This turn has used up loop_options::inline_budget, so other coroutines run first.
         source_->wait_for_turn(*this);
     } else if (!source_->wait(*this)) {

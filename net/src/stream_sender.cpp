@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 #include <new>
+#include <utility>
 
 namespace phoenix::net::detail {
 
@@ -379,11 +380,16 @@ bool direct_write::begin(strand& waiting, std::coroutine_handle<> awaiting) noex
     if (!admit(waiting, awaiting, core_ != nullptr ? &core_->owner() : nullptr)) {
         return false;
     }
-    if (!core_->sender().can_send()) {
-        error_ = core_->sender().refusal();
-        return false;
+    if (core_->sender().can_send()) {
+        core_->sender().append(*this);
+    } else {
+        error_ = std::exchange(core_, nullptr)->sender().refusal();
+        // A task that goes on writing after a failure must not block the loop.
+        if (waiting.owner().take_inline_budget()) {
+            return false;
+        }
+        waiting.owner().make_ready(*this);
     }
-    core_->sender().append(*this);
     waiting.wait_for(*this);
     return true;
 }

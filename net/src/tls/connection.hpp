@@ -32,6 +32,9 @@ public:
     [[nodiscard]] std::optional<std::span<const std::byte>> take();
     [[nodiscard]] std::optional<std::size_t> take_into(std::span<std::byte> out);
 
+    /// True if a read has to ask the socket.
+    [[nodiscard]] bool needs_input() const noexcept { return unread_.empty() && engine.needs_input(); }
+
     /// Returns true if the socket's `error` is a reset that counts as a truncation. The engine then knows of the end.
     [[nodiscard]] bool receive_reset(std::error_code error) noexcept;
 

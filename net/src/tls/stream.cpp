@@ -65,30 +65,22 @@ tls_connection& opened(const shared_connection& connection) {
     return cause.empty() ? cause : ": " + cause;
 }
 
-[[nodiscard]] bool is_end(std::span<const std::byte> data) noexcept {
-    return data.empty();
-}
-
-[[nodiscard]] bool is_end(std::size_t bytes) noexcept {
-    return bytes == 0;
-}
-
 /// Receives until `take(connection)` returns a `Value`: data or a number of bytes, like tls_connection::take().
 template <class Value, class Take>
 task<Value> read_next(shared_connection from, Take take) {
+    // Without the socket, nothing else counts this read. Small reads, or reads after the end or a failure, would then
+    // block the loop.
+    if (is_usable(from) && !from->needs_input() && !from->socket.owner().take_read_budget()) {
+        const auto resumed = co_await as_result(yield());
+        if (!resumed) {
+            co_return failure_of(resumed);
+        }
+    }
     for (;;) {
         if (!is_usable(from)) {
             co_return not_usable();
         }
-        const std::optional<Value> taken = take(*from);
-        // A task that goes on reading after the end of the stream must not block the loop.
-        if (taken && is_end(*taken) && !from->socket.owner().take_inline_budget()) {
-            const auto resumed = co_await as_result(yield());
-            if (!resumed) {
-                co_return failure_of(resumed);
-            }
-        }
-        if (taken) {
+        if (const std::optional<Value> taken = take(*from)) {
             co_return *taken;
         }
         if (std::optional<failure> reason = from->engine.read_failure()) {
@@ -143,6 +135,13 @@ private:
 [[nodiscard]] task<> write_all(shared_connection to, std::span<const std::byte> data) {
     if (to == nullptr || !to->is_writable()) {
         const failure reason = to == nullptr ? not_usable() : to->write_failure();
+        // A task that goes on writing after a failure must neither block the loop nor miss its stop.
+        if (is_usable(to) && !to->socket.owner().take_inline_budget()) {
+            const auto resumed = co_await as_result(yield());
+            if (!resumed) {
+                co_return co_await fail_with(failure_of(resumed));
+            }
+        }
         co_return co_await fail_with(reason);
     }
     const auto turn = co_await as_result(to->writing.acquire());

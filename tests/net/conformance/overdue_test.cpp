@@ -2,6 +2,8 @@
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/line_reader.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/udp_socket.hpp>
 #include <phoenix/net/when_any.hpp>
 
@@ -11,6 +13,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -171,6 +174,41 @@ task<> read_encrypted(world* around) {
     co_await when_all(within_deadline(read_bytes(*lab.server, size)), stand_still(around));
 }
 
+constexpr std::size_t field_count = 100;
+
+template <class Stream>
+task<> send_empty_lines(Stream& to, std::size_t count) {
+    const std::string lines(count, '\n');
+    co_await to.write(lines);
+    co_await to.flush();
+}
+
+template <class Stream>
+task<> read_fields(Stream& from) {
+    for (std::size_t left = field_count; left > 0; --left) {
+        co_await read_bytes(from, 1);
+    }
+}
+
+task<> read_lines(stream& from) {
+    line_reader lines(from);
+    for (std::size_t left = field_count; left > 0; --left) {
+        co_await lines.next();
+    }
+}
+
+task<> read_in_small_parts(world* around) {
+    std::vector<connection> pairs = co_await connect_pairs(2);
+    tls_lab lab(around->here());
+    co_await lab.greet();
+    co_await send_empty_lines(pairs[0].client, field_count);
+    co_await send_empty_lines(pairs[1].client, field_count);
+    co_await send_empty_lines(*lab.client, field_count);
+    co_await when_all(within_deadline(read_fields(pairs[0].server)),
+                      within_deadline(read_lines(pairs[1].server)), within_deadline(read_fields(*lab.server)),
+                      stand_still(around));
+}
+
 task<> receive_one(udp_socket& socket) {
     const datagram received = co_await socket.receive();
     BOOST_TEST(text_of(received.data) == "request");
@@ -281,6 +319,56 @@ task<> keep_yielding(std::size_t& steps) {
     }
 }
 
+// These tasks end after this many steps, so that a blocked loop fails the test instead of hanging.
+constexpr std::size_t flood_steps = 20'000;
+
+task<> read_many_lines(std::size_t& steps) {
+    std::vector<connection> pairs = co_await connect_pairs(1);
+    co_await send_empty_lines(pairs[0].client, flood_steps);
+    line_reader lines(pairs[0].server);
+    for (; steps < flood_steps; ++steps) {
+        co_await lines.next();
+    }
+}
+
+template <bool IsReset>
+task<> read_encrypted_bytes(std::size_t& steps) {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    if constexpr (IsReset) {
+        lab.client->reset();
+    } else {
+        co_await send_empty_lines(*lab.client, flood_steps);
+    }
+    std::array<std::byte, 1> one{};
+    for (std::error_code code; steps < flood_steps && code != errc::canceled; ++steps) {
+        const auto taken = co_await as_result(lab.server->read(one));
+        code = taken.error();
+    }
+}
+
+template <class Stream>
+task<> write_after_the_end(Stream& to, std::size_t& steps) {
+    co_await to.shutdown_send();
+    for (std::error_code code; steps < flood_steps && code != errc::canceled; ++steps) {
+        const auto written = co_await as_result(to.write("!"));
+        code = written.error();
+    }
+}
+
+task<> repeat_a_failed_write(std::size_t& steps) {
+    std::vector<connection> pairs = co_await connect_pairs(1);
+    co_await write_after_the_end(pairs[0].client, steps);
+}
+
+task<> repeat_a_failed_encrypted_write(std::size_t& steps) {
+    loop& here = co_await this_loop();
+    tls_lab lab(here);
+    co_await lab.greet();
+    co_await write_after_the_end(*lab.client, steps);
+}
+
 task<> keep_setting(event_timer& timer) {
     loop& here = co_await this_loop();
     for (;;) {
@@ -320,6 +408,24 @@ task<> expect_prompt_posts(const std::size_t& steps) {
 task<> beside(task<> (*busy)(std::size_t&), task<> (*check)(const std::size_t&)) {
     std::size_t steps = 0;
     co_await when_any(busy(steps), check(steps));
+}
+
+/// Unlike expect_prompt_timers(), allows for the further reads while the timer is overdue.
+task<> expect_timers_between_reads(const std::size_t& steps) {
+    loop& here = co_await this_loop();
+    while (steps < 3000) {
+        const std::size_t before = steps;
+        co_await sleep_for(1ns);
+        BOOST_TEST(steps - before <= 5 * here.options().inline_budget);
+    }
+}
+
+/// The flood must not end first: it would have run without a timer in between.
+task<> beside_a_flood(task<> (*flood)(std::size_t&)) {
+    std::size_t steps = 0;
+    const auto first = co_await when_any(flood(steps), expect_timers_between_reads(steps));
+    BOOST_TEST(first.index() == 1U);
+    BOOST_TEST(steps < flood_steps);
 }
 
 task<> expect_prompt_reads(const std::size_t& steps) {
@@ -368,6 +474,11 @@ CONFORMANCE_CASE(a_tls_record_that_has_arrived_beats_an_overdue_deadline, needs_
     world->run(read_encrypted(world.get()));
 }
 
+CONFORMANCE_CASE(a_message_that_takes_many_small_reads_beats_an_overdue_deadline, needs_nothing) {
+    const auto world = row.open(loop_options{.inline_budget = 16});
+    world->run(read_in_small_parts(world.get()));
+}
+
 CONFORMANCE_CASE(a_datagram_that_has_arrived_beats_an_overdue_deadline, needs_nothing) {
     const auto world = row.open(loop_options());
     world->run(receive_datagram(world.get()));
@@ -395,6 +506,19 @@ CONFORMANCE_CASE(a_timer_fires_although_it_is_set_in_each_round, needs_nothing) 
 CONFORMANCE_CASE(a_busy_task_delays_a_timer_by_a_bounded_number_of_steps, needs_nothing) {
     for (const auto busy : {&echo_to_itself, &send_batches, &pass_values, &post_to_itself, &keep_yielding}) {
         row.open(loop_options())->run(beside(busy, &expect_prompt_timers));
+    }
+}
+
+CONFORMANCE_CASE(reads_from_a_buffer_delay_a_timer_by_a_bounded_number_of_steps, needs_nothing) {
+    for (const auto flood : {&read_many_lines, &read_encrypted_bytes<false>}) {
+        row.open(loop_options())->run(beside_a_flood(flood));
+    }
+}
+
+CONFORMANCE_CASE(a_task_that_repeats_a_failed_read_or_write_does_not_block_the_loop, needs_nothing) {
+    for (const auto flood :
+         {&read_encrypted_bytes<true>, &repeat_a_failed_write, &repeat_a_failed_encrypted_write}) {
+        row.open(loop_options())->run(beside_a_flood(flood));
     }
 }
 

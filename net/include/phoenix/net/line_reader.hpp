@@ -12,7 +12,9 @@
 #pragma once
 
 #include <phoenix/net/byte_stream.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/result.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
 
@@ -64,6 +66,14 @@ private:
 template <class Stream>
 task<std::optional<std::string_view>> line_reader::next_line() {
     Stream& from = *static_cast<Stream*>(from_);
+    loop& here = co_await this_loop();
+    // One buffer can hold tens of thousands of lines, whose handlers must not block the loop.
+    if (!rest_.empty() && !here.take_read_budget()) {
+        const auto resumed = co_await as_result(yield());
+        if (!resumed) {
+            co_return detail::failure_of(resumed);
+        }
+    }
     for (;;) {
         if (const std::optional<std::string_view> line = take_line()) {
             co_return line;

@@ -65,7 +65,8 @@ struct loop_options {
     std::size_t post_capacity = 1024;
     /// Number of steps after which a turn ends, and the loop looks at its sockets, posts and timers again; 1 to
     /// 1'000'000. A step is an await, whether or not it suspends, a datagram, or 4 KiB that are sent at once. Once the
-    /// budget is spent, even awaits that could continue let other coroutines run first.
+    /// budget is spent, even awaits that could continue let other coroutines run first. Writes that are only copied do
+    /// not count: stream_options::write_limit_bytes bounds them.
     std::uint32_t inline_budget = 256;
     /// Number of receive buffers, shared by all streams of the loop; 2 to 32'768, a power of two. Only for io_uring.
     std::uint32_t receive_buffers = 256;
@@ -373,6 +374,13 @@ public:
         return true;
     }
 
+    /// Like take_inline_budget(), for a read of input that is already in memory. Overdue timers wait only for a few
+    /// rounds, so a reader then gets several steps in each: a message that has arrived may take many small reads.
+    [[nodiscard]] bool take_read_budget() noexcept {
+        constexpr std::uint8_t reads_per_round = 32;
+        return take_inline_budget() || (has_overdue_timers() && ++overdue_reads_ % reads_per_round != 0);
+    }
+
     void arm(timer& item, monotonic_time deadline) {
         assert_here();
         timers_.arm(item, deadline);
@@ -531,6 +539,7 @@ private:
     bool drops_calls_ = false;
     bool expects_input_ = false;
     bool is_collecting_ = false;
+    std::uint8_t overdue_reads_ = 0;
     std::size_t inline_budget_ = 0;
     // The time at which timers were found to be due, until they have fired, the time for which the loop had not looked
     // at its timers by then, and the rounds that have run since.
