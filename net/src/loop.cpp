@@ -23,8 +23,8 @@ namespace {
 // passes it on. Without a limit, one busy socket would stop the timers.
 constexpr int usual_catch_up_rounds = 16;
 
-// More input gathers in a longer pause, so each such period of it adds a round. The maximum is enough to empty a
-// receive buffer of Linux's largest default size, 6 MiB, in blocks of the default size.
+// More input gathers in a longer pause, so each such period beyond loop::long_pause adds a round. An ordinary
+// preemption adds none. The maximum is enough to empty a receive buffer of 6 MiB in blocks of the default size.
 constexpr nanoseconds pause_per_round = std::chrono::milliseconds(4);
 constexpr int catch_up_rounds_max = 512;
 
@@ -225,9 +225,9 @@ void loop::work() noexcept {
 bool loop::may_catch_up() const noexcept {
     const int extra_rounds = catch_up_rounds_ - usual_catch_up_rounds;
     // A slow catch-up counts as a pause of the next one. With half the time, each is shorter than the one before.
-    return extra_rounds < 0 ||
-           (catch_up_rounds_ < catch_up_rounds_max && extra_rounds < pause_ / pause_per_round &&
-            driver_->now() - *overdue_at_ < pause_ / 2);
+    return extra_rounds < 0 || (catch_up_rounds_ < catch_up_rounds_max &&
+                                extra_rounds < (pause_ - long_pause) / pause_per_round &&
+                                driver_->now() - *overdue_at_ < pause_ / 2);
 }
 
 void loop::catch_up() noexcept {

@@ -81,9 +81,7 @@ task<released_stream> stream::release() {
 
 task<> stream::read_exactly(std::span<std::byte> out) {
     const auto give_back = [this](std::span<const std::byte> data) {
-        if (is_open()) {
-            put_back(data);
-        }
+        put_back(data);
     };
     return detail::read_exactly(out, [this](std::span<std::byte> rest) { return read(rest); }, give_back);
 }

@@ -90,15 +90,17 @@ std::size_t stream_receiver::take_into(std::span<std::byte> out) {
 
 void stream_receiver::put_back(std::span<const std::byte> data) noexcept {
     PHOENIX_ASSERT(unread_.empty(), "bytes are put back before later ones are read", unread_.size());
-    release_current();
-    returned_.reset(new (std::nothrow) std::byte[data.size()]);
-    if (returned_ == nullptr) {
+    std::unique_ptr<std::byte[]> copy(new (std::nothrow) std::byte[data.size()]);
+    if (copy == nullptr) {
         stop(std::error_code());
         end_ = end_kind::failed;
         failure_ = -ENOMEM;
         return;
     }
-    std::memcpy(returned_.get(), data.data(), data.size());
+    // `data` may be a part of the current buffer.
+    std::ranges::copy(data, copy.get());
+    release_current();
+    returned_ = std::move(copy);
     unread_ = std::span<const std::byte>(returned_.get(), data.size());
 }
 

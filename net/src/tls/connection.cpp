@@ -60,7 +60,8 @@ bool tls_connection::receive_reset(std::error_code error) noexcept {
 void tls_connection::put_back(std::span<const std::byte> data) noexcept {
     PHOENIX_ASSERT(unread_.empty(), "data is put back only after a read has taken all", unread_.size());
     try {
-        returned_.assign(data.begin(), data.end());
+        // `data` may be a part of `returned_`.
+        returned_ = std::vector<std::byte>(data.begin(), data.end());
         unread_ = returned_;
     } catch (const std::bad_alloc&) {
         gathered.allow(0);

@@ -297,6 +297,12 @@ task<> tls_stream::read_exactly(std::span<std::byte> out) {
         [from = connection_.get()](std::span<const std::byte> data) { from->put_back(data); });
 }
 
+void tls_stream::put_back(std::span<const std::byte> data) noexcept {
+    if (is_usable(connection_)) {
+        connection_->put_back(data);
+    }
+}
+
 std::optional<std::span<const std::byte>> tls_stream::try_read_some() {
     tls_connection& from = opened(connection_);
     for (;;) {

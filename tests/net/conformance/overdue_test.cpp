@@ -163,7 +163,7 @@ task<> read_many_blocks(world* around) {
     constexpr std::size_t size = 40'000;
     std::vector<connection> pairs = co_await connect_pairs(1);
     co_await send_ahead(pairs[0].client, size);
-    co_await when_all(within_deadline(read_bytes(pairs[0].server, size)), pause_for(around, 600ms));
+    co_await when_all(within_deadline(read_bytes(pairs[0].server, size)), pause_for(around, 700ms));
 }
 
 task<> read_encrypted(world* around) {
@@ -384,13 +384,21 @@ task<> set_a_timer_again_and_again() {
     co_await when_any(rung.wait(), keep_setting(timer));
 }
 
-/// The timers are due at once, so the number of steps does not depend on the machine's speed.
-task<> expect_prompt_timers(const std::size_t& steps) {
+/// The timer is due at once, so the number of steps does not depend on the machine's speed. Only a long pause of the
+/// thread allows more.
+task<> expect_timer_within(std::size_t budgets, const std::size_t& steps) {
     loop& here = co_await this_loop();
+    const monotonic_time start = here.now();
+    const std::size_t before = steps;
+    co_await sleep_for(1ns);
+    if (here.now() - start < 100ms) {
+        BOOST_TEST(steps - before <= budgets * here.options().inline_budget);
+    }
+}
+
+task<> expect_prompt_timers(const std::size_t& steps) {
     for (int left = 20; left > 0 || steps < 1000; --left) {
-        const std::size_t before = steps;
-        co_await sleep_for(1ns);
-        BOOST_TEST(steps - before <= 4 * here.options().inline_budget);
+        co_await expect_timer_within(4, steps);
     }
 }
 
@@ -412,11 +420,8 @@ task<> beside(task<> (*busy)(std::size_t&), task<> (*check)(const std::size_t&))
 
 /// Unlike expect_prompt_timers(), allows for the further reads while the timer is overdue.
 task<> expect_timers_between_reads(const std::size_t& steps) {
-    loop& here = co_await this_loop();
     while (steps < 3000) {
-        const std::size_t before = steps;
-        co_await sleep_for(1ns);
-        BOOST_TEST(steps - before <= 5 * here.options().inline_budget);
+        co_await expect_timer_within(5, steps);
     }
 }
 

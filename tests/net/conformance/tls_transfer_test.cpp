@@ -118,6 +118,19 @@ task<> fail_in_each_way(Stream near, Stream far) {
     const auto copied = co_await as_result(with_deadline(copy(near, near), 1ms));
     check_code(copied.error(), errc::timed_out);
 
+    // The write of this copy waits for room, and so never begins.
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0), narrow_listener());
+    connection other = co_await connect_pair(door);
+    co_await far.write("kept");
+    const std::string large(4'000'000, 'x');
+    other.client.enqueue(bytes_of(large));
+    const auto blocked = co_await as_result(with_deadline(copy(near, other.client), 20ms));
+    check_code(blocked.error(), errc::timed_out);
+    other.client.reset();
+    const auto kept = co_await with_deadline(near.read_some(), 1s);
+    BOOST_TEST(text_of(kept) == "kept");
+
     co_await far.write("ab");
     co_await far.shutdown_send();
     const auto ended = co_await as_result(near.read_exactly(some));
@@ -125,7 +138,6 @@ task<> fail_in_each_way(Stream near, Stream far) {
     const auto half_a_line = co_await as_result(lines.next());
     check_code(half_a_line.error(), errc::end_of_stream);
 
-    const std::string large(4'000'000, 'x');
     const auto written = co_await as_result(with_deadline(near.write(large), 20ms));
     check_code(written.error(), errc::timed_out);
     const auto next = co_await as_result(near.write("more"));

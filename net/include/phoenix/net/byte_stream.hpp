@@ -40,11 +40,13 @@ concept byte_stream =
         { peer.flush() } -> detail::awaitable_of<void>;
         { peer.shutdown_send() } -> detail::awaitable_of<void>;
         { peer.close() } -> detail::awaitable_of<void>;
+        peer.put_back(data);
         peer.reset();
     };
 
 /// Writes all data of `from` to `to`, until `from` ends. Returns the number of bytes. Leaves `to` open, so pass the end
-/// on with shutdown_send(). Throws the errors of both streams; data that was read last may then be lost.
+/// on with shutdown_send(). Throws the errors of both streams. After a cancellation, a further call goes on without a
+/// gap, or fails because a write was cut short.
 ///
 /// Both streams must live until the await returns. `from` must also stay open, since its buffers are written directly.
 template <byte_stream From, byte_stream To>
@@ -60,6 +62,7 @@ task<std::uint64_t> copy(From& from, To& to) {
         }
         const auto written = co_await as_result(to.write(bytes));
         if (!written) {
+            from.put_back(bytes);
             co_return detail::failure_of(written);
         }
         total += bytes.size();

@@ -524,7 +524,7 @@ private:
     [[nodiscard]] bool prepare_to_sleep() noexcept;
     [[nodiscard]] bool may_catch_up() const noexcept;
 
-    static constexpr nanoseconds long_pause = std::chrono::milliseconds(64);
+    static constexpr nanoseconds long_pause = std::chrono::milliseconds(100);
 
     loop_options options_;
     logger logger_;

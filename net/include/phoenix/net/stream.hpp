@@ -88,6 +88,14 @@ public:
     /// data, so it can be repeated after a timeout. `out` and the stream must live until the await returns.
     [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
 
+    /// Makes the next read begin with a copy of `data`, and invalidates the result of the last one. Does nothing if the
+    /// stream is closed. Precondition: the last read was read_some(), and nothing was put back since.
+    void put_back(std::span<const std::byte> data) noexcept {
+        if (is_open()) {
+            core_->receiver().put_back(data);
+        }
+    }
+
     /// Writes all of `data`. Its buffer can be reused once the await returns. Small writes are copied, and sent
     /// together at the end of the loop's turn. If `data` is larger than a quarter of loop_options::write_block_bytes,
     /// or too much output is queued (stream_options::write_limit_bytes), the write may instead wait until the kernel
@@ -148,10 +156,6 @@ public:
     /// While this is set, closing the stream still delivers the output, but then resets the connection instead of
     /// ending it. The kernel resets it too if the process dies.
     void set_incomplete(bool is_incomplete) noexcept { core_->set_incomplete(is_incomplete); }
-
-    /// Makes the next read begin with a copy of `data`. Precondition: the last read was read_some(), and `data` is not
-    /// a part of its result.
-    void put_back(std::span<const std::byte> data) noexcept { core_->receiver().put_back(data); }
 
     /// The error that write() would throw, or an empty code.
     [[nodiscard]] std::error_code write_error() const noexcept { return core_->sender().refusal(); }

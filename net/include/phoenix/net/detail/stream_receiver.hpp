@@ -45,7 +45,7 @@ public:
     /// Like take(), but copies at most `out.size()` bytes and keeps the rest.
     [[nodiscard]] std::size_t take_into(std::span<std::byte> out);
 
-    /// Puts back data that take_into() has copied, so that the next read gets it again. Precondition: all bytes of the
+    /// Puts back data that was taken, so that the next read gets it again. Precondition: all bytes of the
     /// last buffer were taken. If no memory is left, the data is lost, and the stream fails with ENOMEM.
     void put_back(std::span<const std::byte> data) noexcept;
 

@@ -55,6 +55,10 @@ public:
         return std::visit([out](auto& peer) { return peer.read_exactly(out); }, stream_);
     }
 
+    void put_back(std::span<const std::byte> data) noexcept {
+        std::visit([data](auto& peer) { peer.put_back(data); }, stream_);
+    }
+
     [[nodiscard]] auto write(std::span<const std::byte> data) {
         return detail::either_awaiter(stream_, [data](auto& peer) { return peer.write(data); });
     }

@@ -79,6 +79,7 @@ public:
     [[nodiscard]] task<std::span<const std::byte>> read_some();
     [[nodiscard]] task<std::size_t> read(std::span<std::byte> out);
     [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
+    void put_back(std::span<const std::byte> data) noexcept;
 
     /// Like read_some(), but returns std::nullopt instead of waiting. It does not start to receive, so await
     /// read_some() then.
