@@ -783,7 +783,8 @@ BOOST_AUTO_TEST_CASE(views_follow_the_writes_and_removals_of_lattices) {
     };
     BOOST_TEST((thread.update<pages>("visitors", visit) && thread.flush()));
     BOOST_TEST(top->value().scores.begin()->second == 40);
-    BOOST_TEST(visitors->find("/tea")->value().ranks.size() == 1U);
+    const auto visited = visitors.read();
+    BOOST_TEST(visited->find("/tea")->value().ranks.size() == 1U);
     BOOST_TEST((thread.remove<best>("best") && thread.remove<pages>("visitors") && thread.flush()));
     BOOST_TEST((top->value().scores.empty() && visitors->empty()));
 }

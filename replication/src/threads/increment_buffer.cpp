@@ -29,11 +29,14 @@ increment_buffer::status increment_buffer::add(std::string_view key, const incre
 increment_buffer::status increment_buffer::add_to(std::size_t index, std::string_view key,
                                                   const increment& added, std::uint64_t thread) {
     stripe& own = stripes_[index];
-    const std::uint64_t hash = crdt::detail::hash_text(key);
-    const std::uint32_t* const found = own.by_key.find(hash, [&](std::uint32_t position) {
-        const sum& each = own.sums[position];
-        return each.thread == thread && each.total.apply == added.apply && each.key == key &&
-               (each.total.lifetime == no_lifetime) == (added.lifetime == no_lifetime);
+    stripe& home = stripes_[thread % stripes_.size()];
+    const std::uint64_t position = home.position.load(std::memory_order_relaxed);
+    // The sums of one key at many positions must not collide.
+    const std::uint64_t hash = crdt::detail::hash_text(key) ^ (position * 0x9e37'79b9'7f4a'7c15U);
+    const std::uint32_t* const found = own.by_key.find(hash, [&](std::uint32_t candidate) {
+        const sum& each = own.sums[candidate];
+        return each.thread == thread && each.position == position && each.total.apply == added.apply &&
+               each.key == key && (each.total.lifetime == no_lifetime) == (added.lifetime == no_lifetime);
     });
     if (found != nullptr) {
         std::int64_t& total = own.sums[*found].total.amount;
@@ -51,12 +54,27 @@ increment_buffer::status increment_buffer::add_to(std::size_t index, std::string
     const bool is_first = own.sums.empty();
     own.sums.reserve(own.expected);
     own.by_key.make_room(is_first ? own.expected + 1 : 1);
-    own.sums.push_back({std::string(key), added, thread});
+    own.sums.push_back({std::string(key), added, thread, position});
     own.by_key.insert(hash, static_cast<std::uint32_t>(own.sums.size() - 1));
+    const std::uint64_t bit = std::uint64_t{1} << index;
+    if ((home.visited.load(std::memory_order_relaxed) & bit) == 0) {
+        home.visited |= bit;
+    }
     if (is_first) {
-        filled_ |= std::uint64_t{1} << index;
+        filled_ |= bit;
     }
     return is_first ? status::added_first : status::added;
+}
+
+bool increment_buffer::may_have_own() const noexcept {
+    const std::uint64_t visited = stripes_[thread_number() % stripes_.size()].visited.load();
+    return visited != 0 && (visited & filled_.load()) != 0;
+}
+
+void increment_buffer::advance(std::uint64_t position) noexcept {
+    std::atomic<std::uint64_t>& own = stripes_[thread_number() % stripes_.size()].position;
+    for (std::uint64_t seen = own.load(); seen < position && !own.compare_exchange_weak(seen, position);) {
+    }
 }
 
 std::vector<increment_buffer::sum> increment_buffer::take() {

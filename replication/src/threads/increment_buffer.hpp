@@ -2,6 +2,9 @@
 //
 // The buffer has stripes, each with a flag that its present user holds. A thread that finds its stripe in use goes on
 // to the next one. The node marks such a stripe as wanted, which keeps further threads out, and takes it later.
+//
+// Each sum has a position in the queue of calls and writes: after its thread's earlier jobs, and before the later ones.
+// Increments are combined only if they have the same position.
 #pragma once
 
 #include <phoenix/crdt/detail/hash_index.hpp>
@@ -20,11 +23,13 @@ namespace phoenix::replication::detail {
 
 class increment_buffer {
 public:
-    /// The sum of one thread's increments of one key.
+    /// The sum of one thread's increments of one key, between two of its jobs.
     struct sum {
         std::string key;
         increment total;
         std::uint64_t thread;
+        /// The number of jobs that must run first. The next job must wait for this sum.
+        std::uint64_t position;
     };
 
     enum class status : std::uint8_t {
@@ -39,6 +44,12 @@ public:
 
     /// Thread-safe.
     [[nodiscard]] status add(std::string_view key, const increment& added);
+
+    /// False if take() has returned all increments of the calling thread. Thread-safe.
+    [[nodiscard]] bool may_have_own() const noexcept;
+
+    /// Gives the later increments of the calling thread at least this position. Thread-safe.
+    void advance(std::uint64_t position) noexcept;
 
     /// Refuses further increments. Thread-safe.
     void close() noexcept { is_closed_ = true; }
@@ -65,6 +76,12 @@ private:
         crdt::detail::hash_index<std::uint32_t> by_key;
         /// The number of sums in the last round, as an estimate for the next.
         std::size_t expected = 0;
+
+        // These two describe the threads whose first choice is this stripe. They only grow, so threads can share them.
+        /// The position of their next sums.
+        std::atomic<std::uint64_t> position{0};
+        /// A bit mask of the stripes that they have ever used.
+        std::atomic<std::uint64_t> visited{0};
     };
 
     [[nodiscard]] status add_to(std::size_t index, std::string_view key, const increment& added,

@@ -85,6 +85,14 @@ bool published_view::trim(clock::time_point now, pins announced) {
     return measure(now) && copies_.size() <= 2 && retired_.empty() && log_.empty();
 }
 
+bool published_view::has_pins() const {
+    std::vector<const view_copy*> announced;
+    domain->hazards.collect(announced);
+    return std::ranges::any_of(copies_,
+                               [&](const auto& each) { return is_pinned(each.copy.get(), announced); }) ||
+           std::ranges::any_of(retired_, [&](const auto& each) { return is_pinned(each.get(), announced); });
+}
+
 bool published_view::measure(clock::time_point now) {
     // A type without heap_bytes() is encoded for this, so the pause keeps it to 3 % of the time.
     constexpr int pause_per_measurement = 32;

@@ -46,6 +46,9 @@ public:
     /// Frees the copies and patches that were not needed for a while. Returns false if it must be called again later.
     [[nodiscard]] bool trim(clock::time_point now, pins announced);
 
+    /// True if a reader announces one of the copies.
+    [[nodiscard]] bool has_pins() const;
+
     /// The estimated size of the copies, as of a recent trim(). Any thread may call this.
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 

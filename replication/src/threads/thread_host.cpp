@@ -221,12 +221,12 @@ void thread_host::refuse_rest() {
         queue_.run_one();
     }
     for (const std::uint64_t last = increments_.round() + 1;; std::this_thread::sleep_for(handover_pause)) {
-        std::ranges::move(increments_.take(), std::back_inserter(sums_));
+        collect();
         if (increments_.is_complete(last)) {
             break;
         }
     }
-    for (const increment_buffer::sum& each : sums_) {
+    for (const auto& [position, each] : sums_) {
         execute(each);
     }
     take_requests();
@@ -308,12 +308,16 @@ result<> thread_host::enqueue(Work& work) {
     if (!granted) {
         return refusal();
     }
+    if (increments_.may_have_own()) {
+        needs_increments_ = true;
+    }
     if (!queue_.try_push(work)) {
         return result<>::rejected(errc::overloaded,
                                   fmt::format("{} calls and writes wait for the node "
                                               "(thread_options::queue_capacity): flush() waits for room",
                                               queue_.capacity()));
     }
+    increments_.advance(queue_.pushed());
     signal();
     return {};
 }
@@ -457,7 +461,13 @@ void thread_host::wait_until_caught_up() {
 
 std::shared_ptr<const view_state> thread_host::open_view(view_source source) {
     expect_other_thread("opening a view");
-    const auto view = std::make_shared<publisher::target>(domain_);
+    // A pin that outlives both its view and the node has no owner that could free it, so its state is leaked.
+    const std::shared_ptr<publisher::target> view(new publisher::target(domain_),
+                                                  [](publisher::target* unused) {
+                                                      if (!unused->has_pins()) {
+                                                          delete unused;
+                                                      }
+                                                  });
     std::future<void> opened = view->opened.get_future();
     // The readers have a reference count of their own, from which the node learns that they are gone.
     const std::shared_ptr<const view_state> readers(std::make_shared<std::shared_ptr<view_state>>(view),
@@ -514,13 +524,20 @@ net::task<> thread_host::pump() {
             last_round = increments_.round() + 1;
         }
         take_requests();
-        // Increments are taken before the queue is read, and applied after it. So they overtake no other write.
-        if (last_round || !waiting_.empty() || loop_->now() >= next_collection) {
-            sums_ = increments_.take();
-            std::ranges::reverse(sums_);
+        // The end is read first, so that the flag and the round below cover all increments that precede these jobs.
+        const std::uint64_t end = queue_.pushed();
+        const bool is_needed = needs_increments_.exchange(false);
+        const std::uint64_t round = increments_.round() + 1;
+        bool has_collected = false;
+        if (is_needed || last_round || !waiting_.empty() || loop_->now() >= next_collection) {
+            has_collected = collect();
         }
-        const bool has_collected = !sums_.empty();
-        co_await drain();
+        while (is_needed && !increments_.is_complete(round)) {
+            co_await net::sleep_for(handover_pause);
+            has_collected = collect() || has_collected;
+        }
+        // Sums beyond the end wait for a later job, whose signal causes another pass.
+        co_await drain(end);
         for (; !waiting_.empty() && increments_.is_complete(waiting_.front().first); waiting_.pop_front()) {
             waiting_.front().second();
         }
@@ -551,8 +568,26 @@ void thread_host::take_requests() {
     }
 }
 
-net::task<> thread_host::drain() {
-    for (std::size_t left = queue_.size(); left > 0; --left) {
+bool thread_host::collect() {
+    std::vector<increment_buffer::sum> taken = increments_.take();
+    for (increment_buffer::sum& each : taken) {
+        const std::uint64_t position = each.position;
+        sums_.emplace_hint(sums_.end(), position, std::move(each));
+    }
+    return !taken.empty();
+}
+
+net::task<> thread_host::drain(std::uint64_t end) {
+    for (;;) {
+        for (; !sums_.empty() && sums_.begin()->first <= queue_.begun(); sums_.erase(sums_.begin())) {
+            while (is_slice_over()) {
+                co_await net::next_turn();
+            }
+            execute(sums_.begin()->second);
+        }
+        if (queue_.begun() == end) {
+            co_return;
+        }
         while (queue_.empty()) {
             co_await net::sleep_for(handover_pause);
         }
@@ -568,12 +603,6 @@ net::task<> thread_host::drain() {
             // The new task begins before the next job.
             co_await net::yield();
         }
-    }
-    for (; !sums_.empty(); sums_.pop_back()) {
-        while (is_slice_over()) {
-            co_await net::next_turn();
-        }
-        execute(sums_.back());
     }
 }
 

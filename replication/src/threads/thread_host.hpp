@@ -1,7 +1,8 @@
 // The implementation of node_thread: the thread, and the three ways into it.
 //
 // Calls and writes pass a bounded queue. Increments are summed up in a buffer. Requests of blocked threads, which are
-// few and must not be refused, are kept in a list. One coroutine serves all three, in slices of limited time.
+// few and must not be refused, are kept in a list. One coroutine serves all three, in slices of limited time. It
+// applies each sum at its position in the queue, and runs a request after all jobs and sums that came before it.
 #pragma once
 
 #include <phoenix/net/detail/post_queue.hpp>
@@ -91,8 +92,10 @@ private:
     [[nodiscard]] net::task<> run_node();
     [[nodiscard]] std::size_t running_tasks() const noexcept;
     [[nodiscard]] net::task<> pump();
-    /// Runs the jobs that are in the queue now, and then `sums_`.
-    [[nodiscard]] net::task<> drain();
+    /// Adds a round of increments to `sums_`. Returns false if there were none.
+    bool collect();
+    /// Runs the jobs before position `end`, and the sums up to that position.
+    [[nodiscard]] net::task<> drain(std::uint64_t end);
     /// The first call in a turn begins a slice.
     [[nodiscard]] bool is_slice_over() noexcept;
     void take_requests();
@@ -121,6 +124,8 @@ private:
     /// True while a timer ensures the next collection of increments.
     std::atomic<bool> is_collecting_{false};
     std::atomic<bool> has_requests_{false};
+    /// Set before a job is queued that must wait for sums in `increments_`.
+    std::atomic<bool> needs_increments_{false};
 
     std::mutex mutex_;
     // --- Guarded by `mutex_`.
@@ -145,8 +150,8 @@ private:
     std::size_t background_tasks_ = 0;
     /// The first exception of such a task. Other threads may read it after `ended_`.
     std::exception_ptr task_failure_;
-    /// Collected increments. The last one is applied first.
-    std::vector<increment_buffer::sum> sums_;
+    /// Collected increments, by position.
+    std::multimap<std::uint64_t, increment_buffer::sum> sums_;
     /// Requests, each with the round of `increments_` that must be complete first.
     std::deque<std::pair<std::uint64_t, request>> waiting_;
     std::map<std::uint64_t, subscription> subscriptions_;

@@ -132,3 +132,27 @@ void wrong_threads(node_thread& thread) {
     // says: the callback of call() takes the error first: write [](std::exception_ptr error, auto value)
     thread.call([](node& here) { return here.is_loading(); }, [](bool /*is_loading*/) {});
 }
+
+// --- Results that would outlive the state of a view.
+
+void wrong_reads(const view<map<std::string, int>>& stock, const view<value<int>>& limit,
+                 const view<set<int>>& numbers, const table_view<std::string>& routes,
+                 const prefix_view<set<int>>& groups) {
+    // says: this result would outlive the state that it refers to: write `const auto state = view.read();` first
+    const int* tea = stock->find("tea");
+    // says: this result would outlive
+    const int* most = limit->get();
+    // says: this result would outlive
+    const std::string* menu = routes->find("menu");
+    // says: this result would outlive
+    const std::string& home = routes.read().get("home");
+    // says: this result would outlive
+    const int* coffee = stock.read()->find("coffee");
+    // says: this result would outlive
+    for (const int each : *numbers.read()) {
+    }
+    // says: call_read_for_other_members
+    const auto first = numbers->begin();
+    // says: call_read_for_other_members
+    const auto last = groups->get("odd").end();
+}

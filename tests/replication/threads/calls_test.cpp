@@ -6,12 +6,14 @@
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../from_environment.hpp"
 #include "lab.hpp"
 
 #include <asio/bind_cancellation_slot.hpp>
 
 #include <atomic>
 #include <limits>
+#include <random>
 #include <set>
 #include <stdexcept>
 #include <stop_token>
@@ -401,6 +403,58 @@ BOOST_AUTO_TEST_CASE(increments_are_combined_and_overtake_no_earlier_write) {
     BOOST_TEST(one.flush().is_ok());
     BOOST_TEST(count_at(one, "hits") == -20'000);
     BOOST_TEST(one.call([](node& self) { return unstable::objects(self).changes(); }).get() < 10U);
+}
+
+BOOST_AUTO_TEST_CASE(a_write_or_call_comes_after_the_earlier_increments_of_its_thread) {
+    node_thread one(options_of(1), quiet({.increment_interval = 1h}));
+    const auto has_deadline = [](node& self) {
+        return self.open<counter>("hits").deadline().has_value();
+    };
+    std::future<bool> is_limited;
+    {
+        const blockade busy(one);
+        BOOST_TEST((one.increment("hits") && one.expire_after<counter>("hits", 1h)));
+        BOOST_TEST(
+            (one.increment("failures", 5) && one.remove<counter>("failures") && one.increment("failures")));
+        is_limited = one.call(has_deadline);
+    }
+    BOOST_TEST(is_limited.get());
+    BOOST_TEST(count_at(one, "failures") == 1);
+    BOOST_TEST((one.increment("hits") && count_at(one, "hits") == 2));
+}
+
+// There are more threads than stripes of increments, and some increments find their stripe full.
+BOOST_AUTO_TEST_CASE(each_call_sees_exactly_the_earlier_writes_of_its_thread) {
+    const std::uint64_t seed = from_environment("PHOENIX_TEST_SEED", std::random_device()());
+    BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+    std::atomic<int> wrong = 0;
+    node_thread one(options_of(1), quiet({.queue_capacity = 64}));
+    const auto work = [&](std::uint64_t number) {
+        std::mt19937_64 random(seed + number);
+        const std::string key = std::to_string(number);
+        std::int64_t expected = 0;
+        for (int step = 0; step < 500; ++step) {
+            const auto check = [&wrong, key, expected](node& self) {
+                wrong += self.open<counter>(key)->value() != expected ? 1 : 0;
+            };
+            if (const std::uint64_t choice = random() % 32; choice < 24) {
+                expected += one.increment(key) ? 1 : 0;
+            } else if (choice < 27) {
+                expected = one.remove<counter>(key) ? 0 : expected;
+            } else if (choice < 31) {
+                one.call(check, [](const std::exception_ptr&) {});
+            } else {
+                wrong += one.flush(1min) ? 0 : 1;
+            }
+        }
+    };
+    std::vector<std::future<void>> workers;
+    for (std::uint64_t number = 0; number < 80; ++number) {
+        workers.push_back(std::async(std::launch::async, work, number));
+    }
+    workers.clear();
+    one.stop();
+    BOOST_TEST(wrong == 0);
 }
 
 BOOST_AUTO_TEST_CASE(a_sum_of_increments_does_not_wrap_around) {

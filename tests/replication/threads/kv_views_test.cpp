@@ -35,12 +35,14 @@ BOOST_AUTO_TEST_CASE(views_show_the_present_keys_and_then_changes_removals_and_e
     here.commit(raft::kv::transaction().put("route:a", "1").put("route:b", "").put("other", "x"));
     const table_view<std::string> routes = here.thread.view_of_prefix(*here.store, "route:");
     const auto one = here.thread.view_of(*here.store, "route:a");
-    BOOST_TEST((routes->size() == 2 && routes->get("route:a") == "1" && routes->find("route:b") != nullptr));
-    BOOST_TEST((one.read().exists() && one->compare("1") == 0));
+    BOOST_TEST((routes->size() == 2 && routes->get("route:a") == "1" && routes->contains("route:b")));
+    const pinned<std::string> first = one.read();
+    BOOST_TEST((first.exists() && *first == "1"));
+    const std::string& copied = routes->get("route:a");
 
     here.commit(raft::kv::transaction().erase("route:a").put("route:ab", "2"));
     BOOST_TEST(eventually([&] { return routes->get("route:ab") == "2" && !one.read().exists(); }));
-    BOOST_TEST(routes->find("route:a") == nullptr);
+    BOOST_TEST((!routes->contains("route:a") && copied == "1"));
     here.commit(raft::kv::transaction().put("route:b", "brief", 20ms));
     BOOST_TEST(eventually([&] { return routes->size() == 1; }));
 }

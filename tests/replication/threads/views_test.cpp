@@ -97,6 +97,11 @@ struct gauge {
     census counted = {};
 };
 
+int level_of(const view<gauge>& seen) {
+    const pinned<gauge> state = seen.read();
+    return state->level;
+}
+
 struct gauge_lab {
     /// Returns after a round of the node's change feed.
     void raise(int level, const std::string& key = "gauge") {
@@ -182,7 +187,8 @@ BOOST_AUTO_TEST_CASE(a_view_shows_each_write_after_a_flush) {
     BOOST_TEST((seen->contains("tea") && !hits.read().exists()));
     for (int round = 1; round <= 100; ++round) {
         BOOST_REQUIRE(put(one, "tea", std::to_string(round)) && one.increment("hits") && one.flush());
-        BOOST_REQUIRE(*seen->find("tea") == std::to_string(round) && hits->value() == round);
+        const pinned<texts> state = seen.read();
+        BOOST_REQUIRE(*state->find("tea") == std::to_string(round) && hits->value() == round);
     }
     BOOST_TEST((one.remove<texts>("texts") && one.flush() && !seen.read().exists() && seen->empty()));
 }
@@ -198,6 +204,28 @@ BOOST_AUTO_TEST_CASE(views_follow_other_nodes_and_outlive_their_own) {
     BOOST_TEST(hits->value() == 4);
 }
 
+BOOST_AUTO_TEST_CASE(the_results_of_reads_stay_valid_after_changes_and_without_the_view) {
+    using text = value<std::string>;
+    const std::string first(100, 'a');
+    std::optional<node_thread> one(std::in_place, options_of(1), quiet());
+    const auto set = [&](const std::string& next) {
+        BOOST_REQUIRE(one->update<text>("limit", [next](auto limit) { limit.set(next); }) && one->flush());
+    };
+    set(first);
+    std::optional<view<text>> single = one->view_of<text>("limit");
+    const prefix_view<text> all = one->view_of_prefix<text>("");
+    const std::string& copied = (*single)->get_or("");
+    const text& converted = all->get("limit");
+    const auto& held = all->get("limit");
+    const pinned<text> pin = single->read();
+    single.reset();
+    for (const char letter : {'b', 'c', 'd'}) {
+        set(std::string(100, letter));
+    }
+    BOOST_TEST((copied == first && converted.get_or("") == first && held.get_or("") == first));
+    BOOST_TEST(pin->get_or("") == first);
+}
+
 BOOST_AUTO_TEST_CASE(a_prefix_view_starts_with_the_present_objects_of_its_type) {
     node_thread one(options_of(1), quiet());
     for (int key = 0; key < 1000; ++key) {
@@ -210,7 +238,7 @@ BOOST_AUTO_TEST_CASE(a_prefix_view_starts_with_the_present_objects_of_its_type) 
     seen->for_each([&](const std::string&, const counter& each) { sum += each.value(); });
     BOOST_TEST(sum == 1000);
     BOOST_TEST((one.remove<counter>("te7") && one.increment("tea", 2) && one.flush()));
-    BOOST_TEST((seen->find("te7") == nullptr && seen->get("tea").value() == 2));
+    BOOST_TEST((!seen->contains("te7") && seen->get("tea").value() == 2));
 }
 
 BOOST_AUTO_TEST_CASE(objects_disappear_at_their_deadline_even_while_the_node_is_busy) {
@@ -222,7 +250,7 @@ BOOST_AUTO_TEST_CASE(objects_disappear_at_their_deadline_even_while_the_node_is_
     const blockade busy(one);
     BOOST_TEST(eventually([&] { return hits->value() == 0; }));
     BOOST_TEST((std::chrono::steady_clock::now() - began >= 150ms));
-    BOOST_TEST((all->find("hits") == nullptr && all->find("later") != nullptr));
+    BOOST_TEST((!all->contains("hits") && all->contains("later")));
 }
 
 BOOST_AUTO_TEST_CASE(a_view_follows_a_state_that_a_repair_replaces) {
@@ -266,10 +294,10 @@ BOOST_FIXTURE_TEST_CASE(a_stalled_view_neither_holds_up_the_node_nor_collects_ch
         raise(level);
     }
     BOOST_TEST(gauge::copies < 50);
-    BOOST_TEST((*seen)->level == 0);
+    BOOST_TEST(level_of(*seen) == 0);
     gauge::is_stalled = false;
     BOOST_TEST(one.flush().is_ok());
-    BOOST_TEST((*seen)->level == 500);
+    BOOST_TEST(level_of(*seen) == 500);
     BOOST_TEST(restarts > 0);
 }
 
@@ -277,7 +305,7 @@ BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_an_exception, gauge_lab) {
     gauge::throws_once = true;
     raise(1);
     BOOST_TEST(one.flush().is_ok());
-    BOOST_TEST((*seen)->level == 1);
+    BOOST_TEST(level_of(*seen) == 1);
     BOOST_TEST(!gauge::throws_once);
 }
 
@@ -298,7 +326,7 @@ BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_a_change_that_could_not_be_recorded
         return !gauge::fails_to_copy;
     };
     BOOST_TEST((one.call(restore).get() && one.flush()));
-    BOOST_TEST((*seen)->level == 2);
+    BOOST_TEST(level_of(*seen) == 2);
 
     const auto join = [](node& self) {
         gauge::fails_after_join = true;
@@ -307,7 +335,7 @@ BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_a_change_that_could_not_be_recorded
     };
     BOOST_CHECK_THROW(one.call(join).get(), std::bad_alloc);
     BOOST_TEST(one.flush().is_ok());
-    BOOST_TEST((*seen)->level == 3);
+    BOOST_TEST(level_of(*seen) == 3);
 }
 
 BOOST_FIXTURE_TEST_CASE(the_first_copy_of_a_large_view_does_not_count_as_a_backlog, gauge_lab) {
@@ -323,7 +351,7 @@ BOOST_FIXTURE_TEST_CASE(the_first_copy_of_a_large_view_does_not_count_as_a_backl
     }
     gauge::is_stalled = false;
     const prefix_view<gauge> all = opening.get();
-    BOOST_TEST((one.flush() && all->get("many:7").level == 5));
+    BOOST_TEST((one.flush() && gauge(all->get("many:7")).level == 5));
     BOOST_TEST(restarts == 0);
 }
 
@@ -392,7 +420,7 @@ BOOST_FIXTURE_TEST_CASE(no_view_holds_up_another_whatever_it_does, gauge_lab) {
         BOOST_TEST(gauge::stalled_threads == begun);
     }
     gauge::is_stalled = false;
-    BOOST_TEST((one.flush() && (*seen)->level == 1 && held->level == 3 && pin->level == 1));
+    BOOST_TEST((one.flush() && level_of(*seen) == 1 && level_of(held) == 3 && pin->level == 1));
 }
 
 BOOST_AUTO_TEST_CASE(a_huge_object_is_copied_in_slices_while_it_changes) {
@@ -522,7 +550,8 @@ BOOST_AUTO_TEST_CASE(a_change_of_a_large_object_under_a_prefix_does_not_copy_it)
         change(number);
     }
     BOOST_TEST(tracked::all_copies - before < 1000);
-    BOOST_TEST(seen->get("large").find(0)->number == 20);
+    const pinned_objects<tracked_map> last = seen.read();
+    BOOST_TEST(last.get("large").find(0)->number == 20);
 }
 
 BOOST_AUTO_TEST_CASE(the_threads_of_views_are_not_pinned_to_the_cpu_of_the_node) {

@@ -11,8 +11,8 @@
 //   const node_status status = node.call([](replication::node& n) { return n.status(); }).get();
 //
 // All member functions but the destructor are thread-safe. Those that block throw errc::invalid_request on the node's
-// own thread. The calls and writes of one thread begin in order, but an increment may be overtaken by later ones of
-// them, unless flush() comes between. docs/guides/threads.md is the guide. Link phoenix::threads.
+// own thread. The calls and writes of one thread begin in order. docs/guides/threads.md is the guide. Link
+// phoenix::threads.
 //
 // A forked child lacks the node's thread. There, writes, flush(), calls, views and all functions that block fail with
 // net::errc::loop_after_fork. The child may destroy the object, which does not affect the parent.
@@ -55,7 +55,7 @@ struct thread_options {
     /// The number of calls and writes that may wait, from 2 to 2^24, rounded up to a power of two. It also limits the
     /// tasks that run at once, and the keys for which one thread's increments are combined.
     std::size_t queue_capacity = 16'384;
-    /// The least time between two collections of increments, unless flush() asks for one.
+    /// The least time between two collections of increments, unless a later call or write needs one.
     net::nanoseconds increment_interval = std::chrono::milliseconds(1);
     /// The number of changed objects by which a view may fall behind. Beyond that, it is copied anew.
     std::size_t view_backlog_max = 262'144;

@@ -7,6 +7,8 @@
 //   const auto pinned = flags.read();                  // several reads of one state
 //   for (const auto& [name, is_on] : *pinned) { ... }
 //
+// A view's -> returns only copies. Pointers, references and iterators come only from a pin that has a name.
+//
 // A view shows a state that its node has had, usually less than a millisecond ago, and never returns to an earlier one.
 // Expired objects read as empty from their deadline on. Copies of a view are cheap, and share its data. A view may
 // outlive its node, and keeps the last state after a stop. If the node has failed, a read throws errc::stopping with
@@ -35,8 +37,10 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -255,10 +259,17 @@ void put_values(view_sink& sink, Change change) {
     }
 }
 
+/// Gives advice for a read whose result would refer to a state that is no longer pinned.
+template <class T>
+void refuse_without_pin() noexcept {
+    static_assert(sizeof(T) == 0, "this result would outlive the state that it refers to: write "
+                                  "`const auto state = view.read();` first, and read from `state`");
+}
+
 } // namespace detail
 
 /// One state of a viewed object, which stays unchanged as long as this object exists. It may be moved to another
-/// thread, and must not outlive the last copy of its view.
+/// thread. If it outlives both its view and the node_thread, the view's memory is never freed.
 template <class Value>
 class pinned {
 public:
@@ -269,14 +280,19 @@ public:
     /// False if the object was never written, was removed or has expired. Its value is then empty.
     [[nodiscard]] bool exists() const noexcept { return exists_; }
 
-    [[nodiscard]] const Value* operator->() const {
+    [[nodiscard]] const Value* operator->() const& {
         return exists_ ? static_cast<const Value*>(pin_->value) : &detail::empty_value<Value>();
     }
 
     [[nodiscard]] const Value& operator*() const& { return *operator->(); }
 
-    /// The reference would outlive the pin, as in `for (auto& each : *view.read())`. Give the pin a name.
-    void operator*() const&& = delete;
+    // The result could outlive a temporary pin, as in `for (auto& each : *view.read())`.
+    const Value* operator->() const&& {
+        detail::refuse_without_pin<pinned>();
+        return nullptr;
+    }
+
+    const Value& operator*() const&& { return *std::move(*this).operator->(); }
 
 private:
     detail::pin pin_;
@@ -445,16 +461,24 @@ public:
     explicit pinned_objects(const detail::view_state& state) : pin_(state), state_(&state) {}
 
     /// Returns null if the object was never written, was removed or has expired.
-    [[nodiscard]] const value_type* find(std::string_view key) const {
+    [[nodiscard]] const value_type* find(std::string_view key) const& {
         const auto* const found = objects().find(key);
         return found != nullptr && exists(found->end) ? &detail::value_in(found->state) : nullptr;
     }
 
     /// Like find(), but returns the empty value instead of null.
-    [[nodiscard]] const value_type& get(std::string_view key) const {
+    [[nodiscard]] const value_type& get(std::string_view key) const& {
         const value_type* const found = find(key);
         return found != nullptr ? *found : detail::empty_value<value_type>();
     }
+
+    // These results could outlive a temporary pin.
+    const value_type* find(std::string_view /*key*/) const&& {
+        detail::refuse_without_pin<pinned_objects>();
+        return nullptr;
+    }
+
+    const value_type& get(std::string_view key) const&& { return *std::move(*this).find(key); }
 
     /// Calls visit(key, value) for each object, in arbitrary order.
     template <class Visit>
@@ -472,8 +496,6 @@ public:
     {
         return objects().entries().size();
     }
-
-    [[nodiscard]] const pinned_objects* operator->() const noexcept { return this; }
 
 private:
     [[nodiscard]] const auto& objects() const noexcept {
@@ -493,6 +515,110 @@ private:
     mutable std::uint64_t now_ = 0;
 };
 
+namespace detail {
+
+/// The usual reads of a value, with copies as results. The compiler shows the name if another member is used.
+template <class Pinned, class Value>
+class call_read_for_other_members {
+public:
+    /// `held` protects `read`.
+    call_read_for_other_members(Pinned&& held, const Value& read) noexcept
+        : pinned_(std::move(held)), value_(&read) {}
+
+    [[nodiscard]] auto value() const { return copy(value_->value()); }
+
+    template <class Fallback>
+    [[nodiscard]] auto get_or(const Fallback& fallback) const {
+        return copy(value_->get_or(fallback));
+    }
+
+    template <class Key>
+    [[nodiscard]] bool contains(const Key& key) const {
+        return value_->contains(key);
+    }
+
+    [[nodiscard]] auto size() const { return value_->size(); }
+
+    [[nodiscard]] bool empty() const { return value_->empty(); }
+
+    /// Copies the whole value.
+    operator Value() const { return *value_; } // NOLINT(google-explicit-constructor)
+
+    // These would return pointers or iterators.
+    template <class Key>
+    auto find(const Key& key) const {
+        refuse_without_pin<call_read_for_other_members>();
+        return value_->find(key);
+    }
+
+    auto get() const { return copy(value_->get()); }
+
+    [[nodiscard]] const call_read_for_other_members* operator->() const noexcept { return this; }
+
+private:
+    template <class Result>
+    [[nodiscard]] static Result copy(Result result) {
+        if constexpr (std::is_pointer_v<Result> || std::ranges::view<Result>) {
+            refuse_without_pin<call_read_for_other_members>();
+        }
+        return result;
+    }
+
+    Pinned pinned_;
+    const Value* value_;
+};
+
+/// The reads of pinned_objects that need no named pin. It serves for one call.
+template <class T>
+class objects_reader {
+public:
+    using value_type = typename pinned_objects<T>::value_type;
+
+    explicit objects_reader(pinned_objects<T>&& held) noexcept : pinned_(std::move(held)) {}
+
+    /// Returns a copy of a plain value. An object may be large, so the result takes over the pin instead.
+    [[nodiscard]] auto get(std::string_view key) {
+        const value_type& found = pinned_.get(key);
+        if constexpr (crdt::lattice<T>) {
+            return call_read_for_other_members(std::move(pinned_), found);
+        } else {
+            return found;
+        }
+    }
+
+    [[nodiscard]] bool contains(std::string_view key) const { return pinned_.find(key) != nullptr; }
+
+    template <class Visit>
+    void for_each(Visit visit) const {
+        pinned_.for_each(std::move(visit));
+    }
+
+    [[nodiscard]] std::size_t size() const noexcept { return pinned_.size(); }
+
+    const value_type* find(std::string_view /*key*/) const {
+        refuse_without_pin<objects_reader>();
+        return nullptr;
+    }
+
+    [[nodiscard]] objects_reader* operator->() noexcept { return this; }
+
+private:
+    pinned_objects<T> pinned_;
+};
+
+template <class Value>
+[[nodiscard]] auto reader_of(pinned<Value>&& held) {
+    const Value& value = *held;
+    return call_read_for_other_members(std::move(held), value);
+}
+
+template <class T>
+[[nodiscard]] auto reader_of(pinned_objects<T>&& held) {
+    return objects_reader<T>(std::move(held));
+}
+
+} // namespace detail
+
 /// A handle from node_thread. Any number of threads may read through the same handle.
 template <class Pinned>
 class basic_view {
@@ -506,8 +632,10 @@ public:
     /// The pin would outlive the view. Give the view a name.
     void read() const&& = delete;
 
-    /// Pins the latest state until the end of the expression. Don't keep pointers or references beyond that.
-    [[nodiscard]] Pinned operator->() const { return Pinned(*state_); }
+    /// Makes one read of the latest state, and returns a copy of the result. A single object offers value(), get_or(),
+    /// contains(), size() and empty(), if its type has them. A prefix or a table offers get(), contains(), for_each()
+    /// and size(); its get() returns a plain value, or offers the reads of a single object. All else needs read().
+    [[nodiscard]] auto operator->() const { return detail::reader_of(Pinned(*state_)); }
 
 private:
     std::shared_ptr<const detail::view_state> state_;

@@ -55,8 +55,14 @@ public:
         return true;
     }
 
+    /// The number of calls so far, including those that are still being pushed. Thread-safe.
+    [[nodiscard]] std::uint64_t pushed() const noexcept { return tail_.load(); }
+
+    /// The number of calls that have begun to run. Only for the consumer.
+    [[nodiscard]] std::uint64_t begun() const noexcept { return head_; }
+
     /// The number of calls, including those that are still being pushed. Only for the consumer.
-    [[nodiscard]] std::size_t size() const noexcept { return tail_.load() - head_; }
+    [[nodiscard]] std::size_t size() const noexcept { return pushed() - head_; }
 
     /// True if no call is ready. Only for the consumer.
     [[nodiscard]] bool empty() const noexcept {
