@@ -59,6 +59,18 @@ using placed_lattices =
     std::tuple<alone<summaries::top_ten>, in_a_map<summaries::hyperloglog>, in_a_map<crdt::max_register<int>>,
                alone<crdt::grow_set<int>>, alone<crdt::testing::bit_mask>>;
 
+/// Has a wrong join: the first number stays.
+struct first_come {
+    static constexpr bool is_memberwise = true;
+    int number = 0;
+
+    void join(const first_come& other) { number = number != 0 ? number : other.number; }
+
+    [[nodiscard]] bool leq(const first_come& other) const { return number == 0 || number == other.number; }
+
+    bool operator==(const first_come&) const = default;
+};
+
 struct merging_lab : typed_pair {
     /// Replaces both nodes by new ones, which start from the backup of the first.
     void restore() {
@@ -249,6 +261,48 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_holds_a_lattice, merging_lab) {
     BOOST_TEST(await(two, far.update(there, "go", "bob", consistency_level::all, 1s)).is_ok());
     const auto found = await(one, near.read<resettable<top_ten>>("go", consistency_level::all, 1s));
     BOOST_TEST(found.value.value().scores.size() == 2U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_wrong_join_in_a_resettable_is_logged_with_its_key, merging_lab) {
+    using wrong = resettable<first_come>;
+    const auto offer = [](auto state, int number) {
+        state.join({number});
+    };
+    keyspace& near = one->open_keyspace({.name = "games", .shards = 1, .factor = 2});
+    keyspace& far = two->open_keyspace({.name = "games", .shards = 1, .factor = 2});
+    const auto here = near.define<wrong, int>("offer", offer);
+    const auto there = far.define<wrong, int>("offer", offer);
+    world.run_for(10s);
+    // A map of this size is hashed in slices.
+    one->open<map<int, wrong>>("large").update([&](auto all) {
+        for (int key = 1; key <= 4200; ++key) {
+            all.update(key, [&](auto state) { offer(state, 1); });
+        }
+    });
+    for (const int number : {1, 2}) {
+        node& writer = number == 1 ? *one : *two;
+        writer.open<wrong>("alone").update([&](auto state) { offer(state, number); });
+        for (const char* const key : {"small", "large"}) {
+            writer.open<map<int, wrong>>(key).update(
+                [&](auto all) { all.update(0, [&](auto state) { offer(state, number); }); });
+        }
+        writer.open<resettable<summaries::top_ten>>("sound").update([&](auto best) {
+            for (int player = 0; player < 100; ++player) {
+                best.join(summaries::top_ten::of(std::to_string(player * number), player / 8));
+            }
+        });
+    }
+    BOOST_TEST(await(one, near.update(here, "placed", 1, consistency_level::local, 1s)).is_ok());
+    BOOST_TEST(await(two, far.update(there, "placed", 2, consistency_level::local, 1s)).is_ok());
+    world.run_for(2min);
+    const auto is_logged = [&](const std::string& key) {
+        const std::string text = "different values for '" + key + "'";
+        return one.has_said(text) || two.has_said(text);
+    };
+    for (const char* const key : {"alone", "small", "large", "placed"}) {
+        BOOST_TEST(is_logged(key), key);
+    }
+    BOOST_TEST(!is_logged("sound"));
 }
 
 BOOST_AUTO_TEST_CASE(names_and_shapes_describe_the_values) {

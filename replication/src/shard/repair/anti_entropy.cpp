@@ -495,6 +495,14 @@ bool anti_entropy::is_corrupt(std::size_t index) {
 }
 
 void anti_entropy::report_corrupt_objects(net::monotonic_time now) {
+    for (const std::string& key : index_.take_wrong_joins()) {
+        context_.out.log(
+            net::log_level::warning, "wrong_join",
+            fmt::format("nodes may show different values for '{}': the join of a type in its "
+                        "resettable depends on the order of the writes. Check it with crdt::laws",
+                        key),
+            {{"key", key}});
+    }
     std::ranges::copy(index_.take_damaged_keys(), std::back_inserter(corrupt_));
     for (const std::size_t index : std::exchange(corrupt_, {})) {
         const stored_object* const object = objects_.table().find_at(index);

@@ -1,6 +1,7 @@
 #include "shard/repair/state_index.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/detail/join_audit.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -231,12 +232,27 @@ bool state_index::prepare_check(std::size_t index) {
     return is_current;
 }
 
+template <class Work>
+auto state_index::with_audit(const stored_object& object, budget& left, Work work) {
+    constexpr std::size_t bytes_a_write = 256;
+    constexpr std::size_t reported_max = 16;
+    crdt::detail::join_audit audit;
+    const auto result = work();
+    left.spend(audit.writes * bytes_a_write);
+    if (audit.has_failed && wrong_joins_.size() < reported_max &&
+        std::ranges::find(wrong_joins_, object.key()) == wrong_joins_.end()) {
+        wrong_joins_.emplace_back(object.key());
+    }
+    return result;
+}
+
 bool state_index::hash_partial(budget& left) {
     if (!partial_) {
         return true;
     }
     const std::size_t index = partial_->index();
-    left.spend(partial_->advance(objects_.at(index), left.bytes()));
+    const stored_object& object = objects_.at(index);
+    left.spend(with_audit(object, left, [&] { return partial_->advance(object, left.bytes()); }));
     if (!partial_->is_done()) {
         return false;
     }
@@ -264,7 +280,7 @@ void state_index::hash_object(std::size_t index, budget& left) {
     if (is_sliced(object)) {
         partial_.emplace(object, hash_);
         hash_partial(left);
-    } else if (!write_content(object)) {
+    } else if (!with_audit(object, left, [&] { return write_content(object); })) {
         set_hashed(index, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);

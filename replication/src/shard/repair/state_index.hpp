@@ -34,6 +34,7 @@
 #include <optional>
 #include <set>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -170,6 +171,12 @@ public:
         return std::exchange(damaged_keys_, {});
     }
 
+    /// Returns the keys of some objects in which update() has found a wrong join (crdt/detail/join_audit.hpp) since the
+    /// last call.
+    [[nodiscard]] std::vector<std::string> take_wrong_joins() noexcept {
+        return std::exchange(wrong_joins_, {});
+    }
+
     /// Records that a corrupt object was replaced by a correct copy.
     void set_replaced(std::size_t index) noexcept { rows_.at(index).is_corrupt = false; }
 
@@ -221,6 +228,9 @@ private:
     /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
     void abandon(std::size_t index);
     void hash_object(std::size_t index, budget& left);
+    /// Calls work() during an audit of the object's joins, and returns its result.
+    template <class Work>
+    auto with_audit(const stored_object& object, budget& left, Work work);
     /// Continues `partial_`, if it exists. Returns false if the budget ran out before the hash was finished.
     bool hash_partial(budget& left);
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
@@ -277,6 +287,7 @@ private:
     /// The unfinished passes of prepare_check() by index, and the damage that is_corrupt() has yet to report.
     std::map<std::size_t, content_hasher> checks_;
     std::set<std::size_t> failed_checks_;
+    std::vector<std::string> wrong_joins_;
 };
 
 } // namespace phoenix::replication
