@@ -4,7 +4,9 @@
 
 #include <rapidcheck.h>
 
+#include <algorithm>
 #include <cstdlib>
+#include <optional>
 #include <random>
 #include <sstream>
 
@@ -34,7 +36,50 @@ rc::Gen<step> any_step(const std::vector<step::kind>& kinds, std::size_t replica
         rc::gen::inRange(0, static_cast<int>(replicas)), rc::gen::arbitrary<std::uint64_t>());
 }
 
+std::optional<std::string> judge_exact_bytes(const laws::detail::any_subject& of, const history& steps,
+                                             std::size_t count, std::uint64_t seed) {
+    using laws::detail::any_state;
+    std::vector<any_state> replicas(count, of.bottom());
+    std::vector<any_state> deltas;
+    for (const step& each : steps) {
+        any_state& mine = replicas[each.replica];
+        laws::random_source random(each.seed);
+        if (each.what == step::kind::mutate) {
+            deltas.push_back(of.mutate(mine, laws::replica_number(each.replica), random));
+        } else if (each.what == step::kind::remove) {
+            deltas.push_back(of.remove_all(mine, laws::replica_number(each.replica)));
+        } else if (each.what == step::kind::merge) {
+            mine.join(any_state(replicas[each.peer]));
+        } else if (!deltas.empty()) {
+            mine.join(deltas[random.below(deltas.size())]);
+        }
+    }
+    laws::random_source random(seed);
+    const any_state& whole = replicas[random.below(count)];
+    const std::vector<std::byte> bytes = whole.encode();
+    for (int tried = 0; tried < 20; ++tried) {
+        std::vector<std::byte> damaged = bytes;
+        damaged[random.below(damaged.size())] ^= static_cast<std::byte>(1 + random.below(255));
+        try {
+            if (whole.decode(damaged).encode() != damaged) {
+                return "expected decode_error, or a state with exactly these bytes: " +
+                       laws::detail::hex(damaged);
+            }
+        } catch (const decode_error&) {
+            continue;
+        }
+    }
+    return std::nullopt;
+}
+
 } // namespace
+
+void expect_exact_bytes(std::vector<laws::law>& all, const laws::detail::any_subject& of) {
+    std::ranges::find(all, "damaged_bytes", &laws::law::name)->judge =
+        [of](const history& steps, std::size_t replicas, std::uint64_t seed) {
+            return judge_exact_bytes(of, steps, replicas, seed);
+        };
+}
 
 std::size_t cases_wanted() {
     return number_from("PHOENIX_TEST_CASES", PHOENIX_UNDER_ASAN ? 30 : 500);

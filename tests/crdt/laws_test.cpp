@@ -1,5 +1,6 @@
 // Tests the checks in laws.hpp. If a type breaks a law, the check for that law must fail with a short counterexample.
 #include <phoenix/crdt/laws.hpp>
+#include <phoenix/crdt/memberwise.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -7,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <utility>
@@ -37,6 +39,7 @@ enum class flaw {
     bytes_lose_something,
     bytes_in_order_of_arrival,
     reads_what_was_cut,
+    reads_what_it_cannot_write,
     compaction_loses,
     throws,
 };
@@ -160,6 +163,9 @@ public:
         }
         for (const auto& [node, total] : totals_) {
             out.write_varint(node);
+            if (Wrong == flaw::reads_what_it_cannot_write && total > 100) {
+                continue;
+            }
             out.write_varint(Wrong == flaw::bytes_lose_something ? std::min<std::uint64_t>(total, 3) : total);
         }
     }
@@ -220,11 +226,6 @@ laws::subject<flawed<Wrong>> subject_with() {
     }};
 }
 
-template <flaw Wrong>
-laws::report judge() {
-    return laws::check_all(subject_with<Wrong>());
-}
-
 laws::report check_only(std::vector<laws::law> all, const char* law) {
     std::erase_if(all, [law](const laws::law& each) { return each.name != law; });
     return laws::check(all, laws::options());
@@ -239,10 +240,94 @@ void breaks(const char* law) {
     BOOST_TEST(result->counterexample.find("after these steps (case ") != std::string::npos);
 }
 
+/// A leaderboard. Once it is full, a tie goes to the entry that came first.
+struct unfair_board {
+    static constexpr bool is_memberwise = true;
+    static inline std::size_t places = 0;
+    /// Scores and players, in ascending order.
+    std::set<std::pair<std::uint64_t, std::uint64_t>> entries;
+
+    void join(const unfair_board& other) {
+        for (const auto& each : other.entries) {
+            if (entries.size() < places || each.first > entries.begin()->first) {
+                entries.insert(each);
+            }
+            if (entries.size() > places) {
+                entries.erase(entries.begin());
+            }
+        }
+    }
+
+    [[nodiscard]] bool leq(const unfair_board& other) const {
+        unfair_board both = other;
+        both.join(*this);
+        return both == other;
+    }
+
+    bool operator==(const unfair_board&) const = default;
+};
+
+/// Keeps its items until there are too many, and then only a bit for each. A dense argument replaces a sparse state.
+struct forgetful_sketch {
+    static constexpr bool is_memberwise = true;
+    static constexpr std::size_t items_max = 768;
+    std::set<std::uint64_t> items;
+    std::vector<std::uint64_t> bits;
+
+    void join(const forgetful_sketch& other) {
+        if (bits.empty() && !other.bits.empty()) {
+            *this = other;
+            return;
+        }
+        items.insert(other.items.begin(), other.items.end());
+        if (items.size() > items_max || !bits.empty()) {
+            bits.resize(64);
+            std::ranges::transform(other.bits, bits, bits.begin(), std::bit_or());
+            for (const std::uint64_t item : std::exchange(items, {})) {
+                bits[item / 64 % 64] |= std::uint64_t{1} << item % 64;
+            }
+        }
+    }
+
+    [[nodiscard]] bool leq(const forgetful_sketch& other) const {
+        forgetful_sketch both = other;
+        both.join(*this);
+        return both == other;
+    }
+
+    bool operator==(const forgetful_sketch&) const = default;
+};
+
+/// Each mutation joins draw(random).
+template <class T>
+laws::subject<T> joining(T (*draw)(laws::random_source&)) {
+    return {.mutate = [draw](T& state, const replica_id&, laws::random_source& random) {
+        T delta = draw(random);
+        state.join(delta);
+        return delta;
+    }};
+}
+
 } // namespace
 
+BOOST_AUTO_TEST_CASE(a_wrong_tie_in_a_full_board_is_found) {
+    const auto subject = joining<unfair_board>(
+        [](laws::random_source& random) { return unfair_board{{{random.below(9), random.below(1000)}}}; });
+    for (const std::size_t places : {10, 25, 100}) {
+        unfair_board::places = places;
+        BOOST_TEST(!check_only(laws::all_laws(subject), "commutativity").all_hold(), places << " places");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_wrong_join_of_the_dense_form_of_a_sketch_is_found) {
+    const auto subject = joining<forgetful_sketch>(
+        [](laws::random_source& random) { return forgetful_sketch{{random.next()}, {}}; });
+    const laws::report found = check_only(laws::all_laws(subject), "commutativity");
+    BOOST_TEST(found.laws.at(0).counterexample.find("a smaller capacity") != std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(a_correct_type_satisfies_every_law) {
-    const laws::report found = judge<flaw::none>();
+    const laws::report found = laws::check_all(subject_with<flaw::none>());
     BOOST_TEST(found.all_hold(), laws::to_string(found));
     BOOST_TEST(found.laws.size() == 20U);
     for (const laws::law_result& each : found.laws) {
@@ -270,11 +355,11 @@ BOOST_AUTO_TEST_CASE(each_law_detects_a_type_that_breaks_it) {
     breaks<flaw::bytes_lose_something>("bytes_there_and_back");
     breaks<flaw::bytes_in_order_of_arrival>("canonical_bytes");
     breaks<flaw::reads_what_was_cut>("truncated_bytes");
-    breaks<flaw::reads_what_was_cut>("damaged_bytes");
+    breaks<flaw::reads_what_it_cannot_write>("damaged_bytes");
 }
 
 BOOST_AUTO_TEST_CASE(the_counterexample_is_short) {
-    const laws::report found = judge<flaw::shrinks>();
+    const laws::report found = check_only(laws::all_laws(subject_with<flaw::shrinks>()), "inflation");
     const std::string& shown = found.find("inflation")->counterexample;
     // The shortest counterexample has three mutations, the last of which breaks the law.
     BOOST_TEST(std::ranges::count(shown, '\n') <= 7, shown);
@@ -282,7 +367,7 @@ BOOST_AUTO_TEST_CASE(the_counterexample_is_short) {
 }
 
 BOOST_AUTO_TEST_CASE(a_law_fails_if_a_mutator_throws) {
-    const laws::report found = judge<flaw::throws>();
+    const laws::report found = check_only(laws::all_laws(subject_with<flaw::throws>()), "commutativity");
     BOOST_TEST(!found.all_hold());
     BOOST_TEST(found.find("commutativity")->counterexample.find("three is too many") != std::string::npos);
 }

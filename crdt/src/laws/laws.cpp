@@ -18,6 +18,9 @@ namespace {
 
 using finding = std::optional<std::string>;
 
+/// A history with more deltas than this is long.
+constexpr std::size_t short_deltas_max = 40;
+
 struct outcome {
     std::vector<any_state> replicas;
     std::vector<any_state> deltas; ///< the result of each mutation, in order
@@ -41,9 +44,12 @@ outcome run(const any_subject& of, const history& steps, std::size_t replicas) {
             }
             break;
         case step::kind::merge: {
-            // Join a copy, because `peer` may equal `here`. Only the idempotency law should join an object with itself.
-            const any_state theirs = result.replicas[each.peer % replicas];
-            result.replicas[here].join(theirs);
+            // Only the idempotency law should join an object with itself.
+            if (const std::size_t peer = each.peer % replicas; peer != here) {
+                result.replicas[here].join(result.replicas[peer]);
+            } else {
+                result.replicas[here].join(any_state(result.replicas[peer]));
+            }
             break;
         }
         case step::kind::remove:
@@ -92,28 +98,59 @@ law about_outcomes(const any_subject& of, const char* name, outcome_judge judge)
                     return std::string("  threw: ") + e.what();
                 }
             },
-            std::move(kinds)};
+            std::move(kinds), true};
 }
 
-/// A law about three states of a history, each a replica or a delta.
+law for_small_states(law limited) {
+    limited.takes_long_histories = false;
+    return limited;
+}
+
+/// Returns states of many sizes: the replicas, and the joins of the first and of the last deltas, in several numbers.
+std::vector<any_state> states_of_many_sizes(const any_subject& of, const outcome& from) {
+    std::vector<any_state> states = from.replicas;
+    const std::size_t count = from.deltas.size();
+    any_state first = of.bottom();
+    any_state last = of.bottom();
+    std::size_t taken = 0;
+    for (const std::size_t wanted : {std::size_t{1}, count / 16, count / 3, count * 3 / 4, count * 9 / 10}) {
+        for (; taken < wanted; ++taken) {
+            first.join(from.deltas[taken]);
+            last.join(from.deltas[count - 1 - taken]);
+        }
+        states.push_back(first);
+        states.push_back(last);
+    }
+    return states;
+}
+
+/// A law about three states of a history, each a replica or a delta. A long history is dear, so it is used for several
+/// draws, and for large states rather than for its many deltas.
 law about_states(const any_subject& of, const char* name, states_judge judge) {
     return about_outcomes(
         of, name,
         [judge = std::move(judge)](const any_subject& subject, const outcome& from,
                                    random_source& random) -> finding {
+            const bool is_long = from.deltas.size() > short_deltas_max;
+            const std::vector<any_state> sized =
+                is_long ? states_of_many_sizes(subject, from) : std::vector<any_state>();
             const auto one = [&]() -> const any_state& {
+                if (is_long) {
+                    return sized[random.below(sized.size())];
+                }
                 const std::uint64_t index = random.below(from.replicas.size() + from.deltas.size());
                 return index < from.replicas.size() ? from.replicas[index]
                                                     : from.deltas[index - from.replicas.size()];
             };
-            const any_state& a = one();
-            const any_state& b = one();
-            const any_state& c = one();
-            finding found = judge(subject, a, b, c);
-            if (found) {
-                *found += fmt::format("\n{}{}{}", shown("a", a), shown("b", b), shown("c", c));
+            for (int draws = is_long ? 10 : 1; draws > 0; --draws) {
+                const any_state& a = one();
+                const any_state& b = one();
+                const any_state& c = one();
+                if (const finding found = judge(subject, a, b, c)) {
+                    return fmt::format("{}\n{}{}{}", *found, shown("a", a), shown("b", b), shown("c", c));
+                }
             }
-            return found;
+            return std::nullopt;
         });
 }
 
@@ -164,6 +201,17 @@ finding judge_irreducible(of_type of, state a, state /*b*/, state /*c*/) {
     return std::nullopt;
 }
 
+finding judge_least(of_type of, state a, state b, state /*c*/) {
+    any_state least = of.bottom();
+    for (const any_state& part : a.decompose()) {
+        if (!part.leq(b)) {
+            least.join(part);
+        }
+    }
+    return unless(a.delta_since_digest_of(b) == least,
+                  "a.delta_since(b.digest()) is the join of the parts of a that b lacks");
+}
+
 finding judge_delta_groups(of_type of, const outcome& states, random_source& /*random*/) {
     any_state group = of.bottom();
     for (state each : states.deltas) {
@@ -199,7 +247,7 @@ finding judge_order_of(const std::vector<std::size_t>& order, state expected, of
 
 finding judge_every_order(of_type of, const outcome& states, random_source& random) {
     constexpr std::size_t all_orders_up_to = 5;
-    constexpr int orders_tried = 40;
+    const int orders_tried = states.deltas.size() > short_deltas_max ? 4 : 40;
     any_state expected = of.bottom();
     for (state each : states.deltas) {
         expected.join(each);
@@ -247,14 +295,17 @@ finding judge_damaged(of_type /*of*/, const outcome& states, random_source& rand
     for (int tried = 0; tried < damages_tried; ++tried) {
         auto damaged = bytes;
         damaged[random.below(damaged.size())] ^= static_cast<std::byte>(1 + random.below(255));
+        std::vector<std::byte> accepted;
         try {
-            if (whole.decode(damaged).encode() != damaged) {
-                return fmt::format(
-                    "  expected: decode_error, or a state whose encoding is exactly these bytes: {}\n{}",
-                    hex(damaged), shown("undamaged", whole));
-            }
+            accepted = whole.decode(damaged).encode();
         } catch (const decode_error&) {
             continue;
+        }
+        // A reader may accept other bytes than it writes, as that of a memberwise struct does. The bytes are compared
+        // rather than the states, since damage can produce a NaN.
+        if (whole.decode(accepted).encode() != accepted) {
+            return fmt::format("  expected: decode_error, or a state that survives a round trip, for: {}\n{}",
+                               hex(damaged), shown("undamaged", whole));
         }
     }
     return std::nullopt;
@@ -341,8 +392,8 @@ std::vector<law> delta_laws(const any_subject& of) {
 
 std::vector<law> decomposition_laws(const any_subject& of) {
     return {
-        about_states(of, "parts", judge_parts),
-        about_states(of, "parts_are_irreducible", judge_irreducible),
+        for_small_states(about_states(of, "parts", judge_parts)),
+        for_small_states(about_states(of, "parts_are_irreducible", judge_irreducible)),
         about_states(of, "digest",
                      [](of_type, state a, state b, state) {
                          return unless(a.has_digest_of(b) == (a == b),
@@ -353,18 +404,7 @@ std::vector<law> decomposition_laws(const any_subject& of) {
                          return unless(joined(b, a.delta_since_digest_of(b)) == joined(b, a),
                                        "b join a.delta_since(b.digest()) == b join a");
                      }),
-        about_states(of, "delta_since_is_least",
-                     [](of_type type, state a, state b, state) {
-                         any_state least = type.bottom();
-                         for (const any_state& part : a.decompose()) {
-                             if (!part.leq(b)) {
-                                 least.join(part);
-                             }
-                         }
-                         return unless(
-                             a.delta_since_digest_of(b) == least,
-                             "a.delta_since(b.digest()) is the join of the parts of a that b lacks");
-                     }),
+        for_small_states(about_states(of, "delta_since_is_least", judge_least)),
     };
 }
 
@@ -386,7 +426,7 @@ std::vector<law> bytes_laws(const any_subject& of) {
                                            (a.encode() == b.encode()) == (a == b),
                                        "bytes are equal exactly when states are, regardless of join order");
                      }),
-        about_states(of, "truncated_bytes", judge_truncated),
+        for_small_states(about_states(of, "truncated_bytes", judge_truncated)),
         about_outcomes(of, "damaged_bytes", judge_damaged),
     };
 }

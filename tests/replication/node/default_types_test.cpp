@@ -93,7 +93,8 @@ void check_laws(auto write) {
         });
         return delta;
     };
-    const auto report = crdt::laws::check_all<stored_type<T>>({.mutate = mutate}, {.cases = 30});
+    const auto report =
+        crdt::laws::check_all<stored_type<T>>({.mutate = mutate}, {.cases = 30, .steps_max = 24});
     BOOST_TEST(report.all_hold(), to_string(report));
 }
 

@@ -96,6 +96,7 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_values_are_complete) {
     std::erase_if(all, [](const laws::law& each) { return each.name != "delta_since"; });
     laws::options options;
     options.cases = 100;
+    options.steps_max = 24;
     options.seed = phoenix::net::testing::random_seed();
     const auto report = laws::check(all, options);
     BOOST_TEST(report.laws.size() == 1U);

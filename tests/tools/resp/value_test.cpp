@@ -143,6 +143,7 @@ redis_value random_change(redis_value& state, const crdt::replica_id& here, laws
 BOOST_AUTO_TEST_CASE(the_lattice_laws_hold) {
     laws::options options;
     options.cases = 200;
+    options.steps_max = 24;
     options.seed = phoenix::net::testing::random_seed();
     const auto report = laws::check_all(
         laws::subject<redis_value>{.mutate = random_change, .observe = visible_text}, options);

@@ -6,9 +6,11 @@
 //   const auto report = laws::check_all(mine);
 //   BOOST_TEST(report.all_hold(), laws::to_string(report));
 //
-// Each law is checked on random histories of a few replicas. For a broken law, the report contains the shortest failing
-// history that was found, and the states involved. A law also counts as broken if a mutator throws. The `*_laws`
-// functions return the laws themselves, for use with another generator such as RapidCheck.
+// Each law is checked on random histories of a few replicas. Most are short. A few are long enough to fill a bounded
+// summary of up to about a thousand entries, if the mutations draw from more keys than it holds. For a broken law, the
+// report contains the shortest failing history that was found, and the states involved. A law also counts as broken if
+// a mutator throws. The `*_laws` functions return the laws themselves, for use with another generator such as
+// RapidCheck.
 // `law.judge(history, replicas, seed)` describes the violation, if any. Draw its steps from `law.kinds`.
 #pragma once
 
@@ -109,7 +111,8 @@ using history = std::vector<step>;
 struct options {
     std::size_t cases = 500;
     std::size_t replicas = 4;
-    std::size_t steps_max = 24;
+    /// The length of the longest history. About 70 % of its steps are mutations.
+    std::size_t steps_max = 2000;
     std::uint64_t seed = 1;
 
     /// Throws errc::invalid_operation and names the invalid field.
@@ -144,6 +147,8 @@ struct law {
         judge;
     /// The steps from which to draw the histories: see basic_kinds().
     std::vector<step::kind> kinds = basic_kinds();
+    /// False for a law that holds only for small states, or whose check would take too long for large ones.
+    bool takes_long_histories = false;
 };
 
 /// Checks each law on random histories and shortens the first history that breaks the law.
@@ -656,7 +661,8 @@ template <delta_crdt T>
 }
 
 /// The laws of the serialized form: bytes_there_and_back (a state survives a round trip), canonical_bytes (equal states
-/// have equal bytes), truncated_bytes (decoding fails) and damaged_bytes (decoding fails, or yields another state).
+/// have equal bytes), truncated_bytes (decoding fails) and damaged_bytes (decoding fails, or yields a state that
+/// survives a round trip).
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> bytes_laws(const subject<T>& of) {
     return detail::bytes_laws(detail::erase(of));

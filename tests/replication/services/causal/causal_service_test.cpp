@@ -109,7 +109,7 @@ BOOST_AUTO_TEST_CASE(the_log_obeys_the_laws_of_crdts) {
             state.join(delta);
             return delta;
         }};
-    const auto report = crdt::laws::check_all(subject);
+    const auto report = crdt::laws::check_all(subject, {.steps_max = 24});
     BOOST_TEST(report.all_hold(), crdt::laws::to_string(report));
 }
 
