@@ -38,7 +38,9 @@
 namespace phoenix::net::detail {
 
 std::unique_ptr<driver> make_private_asio_driver() {
-    return make_reactor_driver(std::make_unique<basic_reactor<phoenix_asio::io_context>>(nullptr));
+    // Only the loop's thread uses the sockets of this context, so they need no locks. post() stays thread-safe.
+    return make_reactor_driver(
+        std::make_unique<basic_reactor<phoenix_asio::io_context>>(nullptr, ASIO_CONCURRENCY_HINT_UNSAFE_IO));
 }
 
 } // namespace phoenix::net::detail

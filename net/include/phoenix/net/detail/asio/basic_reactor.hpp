@@ -157,9 +157,9 @@ class basic_reactor final : public reactor {
     using work_guard = typename traits::template work_guard<typename Context::executor_type>;
 
 public:
-    /// Creates an io_context if `host` is null.
-    explicit basic_reactor(Context* host) try
-        : own_context_(host == nullptr ? std::make_unique<Context>(1) : nullptr),
+    /// Creates an io_context with this concurrency hint if `host` is null.
+    explicit basic_reactor(Context* host, int hint = 1) try
+        : own_context_(host == nullptr ? std::make_unique<Context>(hint) : nullptr),
           context_(host == nullptr ? *own_context_ : *host), timer_(context_) {
         hold(false);
     } catch (const typename traits::system_error& refused) {
