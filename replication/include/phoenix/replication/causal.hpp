@@ -74,7 +74,7 @@ struct buffer_usage {
 struct causal_status {
     /// A member that keeps operations from becoming stable; 0 if there is none.
     node_id stability_blocker = 0;
-    /// The reason why this node cannot merge or save a checkpoint; otherwise empty.
+    /// The reason why this node cannot deliver an operation, or merge or save a checkpoint; otherwise empty.
     std::string failure;
     /// Operations of this node that are not published yet.
     buffer_usage queue;
@@ -117,7 +117,8 @@ public:
     virtual void prepare(const crdt::replica_id& /*self*/, std::vector<std::byte>& /*payload*/) {}
 
     /// Applies an operation of any node. All operations in its past have been delivered, or were covered by
-    /// merge_state(). An exception is logged as an error, and the operation still counts as delivered.
+    /// merge_state(). If it cannot be applied, throw and change nothing: the node then reports the error, delivers
+    /// nothing else, and tries again later.
     virtual void deliver(const operation& delivered) = 0;
 
     /// Announces that the operations in `stable` are causally stable: they are in the past of all operations that will
@@ -150,8 +151,9 @@ public:
     /// that waits for `after`.
     ///
     /// Throws errc::overloaded if the queue or the log is full. Throws errc::compacted while this node cannot merge a
-    /// checkpoint (causal_status::failure). Also throws the errors of an ordinary write, for which the payload is one
-    /// value, and those of handler::prepare(). After an exception, nothing was published.
+    /// checkpoint, and errc::unavailable while it cannot deliver an operation (causal_status::failure). Also throws the
+    /// errors of an ordinary write, for which the payload is one value, and those of handler::prepare(). After an
+    /// exception, nothing was published.
     ///
     /// The result is `ok` if this node has delivered the operation; other nodes get it asynchronously. It is `unknown`
     /// with errc::queued if the operation will be passed to either handler::deliver() or handler::dropped() later.

@@ -32,8 +32,8 @@ namespace detail {
 namespace {
 
 constexpr std::string_view log_key = "log";
-/// Time after which a checkpoint that could not be saved or merged is tried again.
-constexpr net::nanoseconds checkpoint_retry = std::chrono::seconds(10);
+/// Time after which a failed delivery, or a checkpoint that could not be saved or merged, is tried again.
+constexpr net::nanoseconds setback_retry = std::chrono::seconds(10);
 
 /// Sets a flag until the result is destroyed.
 [[nodiscard]] auto raise_flag(bool& flag) {
@@ -120,9 +120,8 @@ void causal_service_impl::work() {
 
 void causal_service_impl::catch_up() {
     merge_checkpoints();
-    while (const auto* const ready = log().find_ready(delivered())) {
-        backlog_ += ready->second.bytes();
-        deliver(order_.take(ready->first, ready->second));
+    if (loop_.now() >= delivering_.retry_at) {
+        deliver_ready();
     }
     if (stable_ != delivered()) {
         has_unstable_.set();
@@ -140,6 +139,7 @@ void causal_service_impl::merge_checkpoints() {
                     handler_->merge_state(key_bytes_of(each.state), each.covered);
                     order_.merge(each);
                     ++counters_.states_merged;
+                    delivering_.retry_at = {}; // the checkpoint may cover the operation that has failed
                 }
             }
             merging_ = {};
@@ -149,7 +149,24 @@ void causal_service_impl::merge_checkpoints() {
     }
 }
 
-void causal_service_impl::deliver(const operation& next) {
+void causal_service_impl::deliver_ready() {
+    delivering_ = {};
+    while (const auto* const ready = log().find_ready(delivered())) {
+        const std::size_t bytes = ready->second.bytes();
+        const operation next = order_.take(ready->first, ready->second);
+        if (std::string failure = call_handler("deliver()", [&] { handler_->deliver(next); });
+            !failure.empty()) {
+            // If the operation counted as delivered, this node's next checkpoint would remove it from all nodes.
+            order_.put_back(next.id());
+            delivering_ = {std::move(failure), net::later(loop_.now(), setback_retry)};
+            return;
+        }
+        backlog_ += bytes;
+        count_delivery(next);
+    }
+}
+
+void causal_service_impl::count_delivery(const operation& next) {
     ++counters_.delivered;
     if (!stable_.leq(next.past)) {
         ++counters_.late;
@@ -157,7 +174,6 @@ void causal_service_impl::deliver(const operation& next) {
                "an operation of " + to_string(next.origin) +
                    " is concurrent with operations that were announced as stable");
     }
-    call_handler("deliver()", [&] { handler_->deliver(next); });
 }
 
 // --- Publishing.
@@ -171,9 +187,10 @@ result<> causal_service_impl::publish(std::vector<std::byte> payload, const crdt
         catch_up();
         schedule();
         if (after.leq(delivered()) && !queue_.has_ready(delivered())) {
-            append(payload);
+            const crdt::dot id = append(payload);
             schedule();
-            return {};
+            return contains(delivered(), id) ? result<>()
+                                             : result<>::unknown(errc::queued, delivering_.reason);
         }
     }
     queue_.push({std::move(payload), after, net::later(loop_.now(), options_.queue_timeout)});
@@ -190,12 +207,16 @@ void causal_service_impl::expect_writable() const {
     }
 }
 
-void causal_service_impl::append(std::vector<std::byte>& payload) {
+crdt::dot causal_service_impl::append(std::vector<std::byte>& payload) {
     objects_.check_change(log_type_, log_key);
     objects_.check_memory();
     // The operation would not depend on those in the checkpoint, although other nodes may take them for stable.
     if (!merging_.reason.empty()) {
         throw_error(errc::compacted, "publishing an operation: " + merging_.reason);
+    }
+    // The same holds for the operation that has failed. If that is this node's own, the next one would also get its id.
+    if (!delivering_.reason.empty()) {
+        throw_error(errc::unavailable, "publishing an operation: " + delivering_.reason);
     }
     if (!saving_.reason.empty() && backlog_ >= backlog_max()) {
         throw_error(errc::overloaded, "publishing an operation: the log is full: " + saving_.reason);
@@ -207,7 +228,9 @@ void causal_service_impl::append(std::vector<std::byte>& payload) {
     write({id, {order_.dependencies_for(self), std::string(key_text(payload))}});
     ++counters_.published;
     catch_up();
-    PHOENIX_ASSERT(contains(delivered(), id), "a node delivers its own operation at once", id.counter);
+    PHOENIX_ASSERT(contains(delivered(), id) || !delivering_.reason.empty(),
+                   "a node delivers its own operation at once", id.counter);
+    return id;
 }
 
 void causal_service_impl::advance_queue() {
@@ -248,7 +271,7 @@ void causal_service_impl::schedule() {
         // Even an immediate timer lets the loop turn, so a handler that publishes in each delivery cannot stall it.
         due = loop_.now();
     }
-    for (const net::monotonic_time retry_at : {merging_.retry_at, saving_.retry_at}) {
+    for (const net::monotonic_time retry_at : {merging_.retry_at, delivering_.retry_at, saving_.retry_at}) {
         due = retry_at > loop_.now() ? std::min(due, retry_at) : due;
     }
     next_work_.set(due);
@@ -269,7 +292,8 @@ void causal_service_impl::draft_checkpoint() {
         draft_.reset();
         saving_ = {};
     }
-    if (!may_truncate() || is_draft_due()) {
+    // A failed delivery may have left a part of its effect in the handler.
+    if (!may_truncate() || is_draft_due() || !delivering_.reason.empty()) {
         return;
     }
     try {
@@ -370,9 +394,10 @@ node_id causal_service_impl::find_obstacle() const {
     if (const auto& excluded = shard_.progress().members().excluded(); !excluded.empty()) {
         return excluded.front();
     }
-    // A node that loads does not know all members. A checkpoint that is not merged yet may have operations that are
-    // concurrent with the delivered ones. And a barrier says nothing about operations that the log has lost.
-    const bool is_ready = shard_.is_current() && merging_.reason.empty() && log().reaches(delivered());
+    // A node that loads does not know all members. The operations behind a failed merge or delivery may be concurrent
+    // with the delivered ones. And a barrier says nothing about operations that the log has lost.
+    const bool is_ready = shard_.is_current() && merging_.reason.empty() && delivering_.reason.empty() &&
+                          log().reaches(delivered());
     return is_ready ? node_id() : objects_.self().node;
 }
 
@@ -388,20 +413,22 @@ node_id causal_service_impl::find_blocker() const {
 // --- Failures and status.
 
 template <class Call>
-void causal_service_impl::call_handler(const char* function, const Call& call) {
+std::string causal_service_impl::call_handler(const char* function, const Call& call) {
     try {
         call();
+        return {};
     } catch (const std::exception& e) {
         ++counters_.handler_failures;
-        report(net::log_level::error, "causal_handler_failed",
-               fmt::format("the handler's {} failed: {}", function, e.what()));
+        std::string reason = fmt::format("the handler's {} failed: {}", function, e.what());
+        report(net::log_level::error, "causal_handler_failed", reason);
+        return reason;
     }
 }
 
 void causal_service_impl::fail(setback& step, std::string reason) {
     ++counters_.states_failed;
     report(net::log_level::error, "causal_state_failed", reason);
-    step = {std::move(reason), net::later(loop_.now(), checkpoint_retry)};
+    step = {std::move(reason), net::later(loop_.now(), setback_retry)};
 }
 
 void causal_service_impl::report(net::log_level level, std::string_view key, const std::string& text) const {
@@ -410,7 +437,9 @@ void causal_service_impl::report(net::log_level level, std::string_view key, con
 
 causal_status causal_service_impl::status() const {
     causal_status now{.stability_blocker = stable_ != delivered() ? find_blocker() : node_id(),
-                      .failure = merging_.reason.empty() ? saving_.reason : merging_.reason,
+                      .failure = !merging_.reason.empty()      ? merging_.reason
+                                 : !delivering_.reason.empty() ? delivering_.reason
+                                                               : saving_.reason,
                       .queue = queue_.usage(),
                       .pending = {},
                       .log = {log().entries().size(), log().entry_bytes()},

@@ -70,11 +70,14 @@ private:
     /// Delivers all operations that are ready, and drafts a checkpoint if the log needs one.
     void catch_up();
     void merge_checkpoints();
-    void deliver(const operation& next);
+    /// Stops at the first operation that fails.
+    void deliver_ready();
+    void count_delivery(const operation& next);
 
     // --- Publishing.
     void expect_writable() const;
-    void append(std::vector<std::byte>& payload);
+    /// Returns the id of the new operation.
+    crdt::dot append(std::vector<std::byte>& payload);
     void advance_queue();
     void schedule();
 
@@ -95,9 +98,9 @@ private:
     [[nodiscard]] node_id find_blocker() const;
 
     // --- Failures.
-    /// Calls a function of the handler whose failure must not stop delivery.
+    /// Calls a function of the handler. Logs and returns its failure, or returns an empty string.
     template <class Call>
-    void call_handler(const char* function, const Call& call);
+    std::string call_handler(const char* function, const Call& call);
     void fail(setback& step, std::string reason);
     void report(net::log_level level, std::string_view key, const std::string& text) const;
 
@@ -115,6 +118,7 @@ private:
     publish_queue queue_;
     causal_counters counters_;
     setback merging_;
+    setback delivering_;
     setback saving_;
 
     /// The size of the delivered operations in the log, which a checkpoint would free. Operations that wait do not

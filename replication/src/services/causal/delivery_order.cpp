@@ -37,6 +37,24 @@ operation delivery_order::take(const crdt::dot& id, const log_entry& entry) {
     return taken;
 }
 
+void delivery_order::put_back(const crdt::dot& id) {
+    PHOENIX_ASSERT(delivered_.at(id.replica) == id.counter, "only the last operation is put back",
+                   id.counter);
+    crdt::version_vector before;
+    for (const auto& [origin, number] : delivered_) {
+        if (const std::uint64_t kept = origin == id.replica ? number - 1 : number; kept > 0) {
+            before.advance(origin, kept);
+        }
+    }
+    delivered_ = std::move(before);
+    if (id.counter == 1 && predecessors_.erase(id.replica) > 0) {
+        implied_ = {};
+        for (const auto& [origin, earlier] : predecessors_) {
+            implied_.merge(earlier);
+        }
+    }
+}
+
 void delivery_order::merge(const checkpoint& saved) {
     delivered_.merge(saved.covered);
     for (const auto& [origin, earlier] : saved.predecessors) {

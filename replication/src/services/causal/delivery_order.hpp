@@ -25,6 +25,9 @@ public:
     /// Counts an operation from causal_log::find_ready() as delivered, and returns it with its whole past.
     [[nodiscard]] operation take(const crdt::dot& id, const log_entry& entry);
 
+    /// Undoes the last call of take().
+    void put_back(const crdt::dot& id);
+
     /// Counts the operations of a checkpoint as delivered.
     void merge(const checkpoint& saved);
 

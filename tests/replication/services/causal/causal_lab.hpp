@@ -59,6 +59,7 @@ public:
     std::map<std::string, std::error_code> lost;
     /// Called after each delivery, if set.
     std::function<void(const std::string& word)> on_word;
+    bool can_deliver = true;
     bool can_save = true;
     bool can_merge = true;
 
@@ -73,6 +74,9 @@ private:
     }
 
     void deliver(const causal::operation& delivered) override {
+        if (!can_deliver) {
+            throw std::runtime_error("spilled");
+        }
         const std::string word(key_text(delivered.payload));
         static_cast<void>(learn(word));
         heard += word + " ";

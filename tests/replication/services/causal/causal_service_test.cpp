@@ -168,15 +168,46 @@ BOOST_FIXTURE_TEST_CASE(a_handler_may_publish, trio) {
     BOOST_TEST(ann.heard == "ping pong later ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_failing_handler_is_logged_and_stops_nothing, trio) {
-    bob.on_word = [](const std::string&) {
-        throw std::runtime_error("spilled");
-    };
+BOOST_FIXTURE_TEST_CASE(a_failed_delivery_stops_the_later_ones_and_is_tried_again, trio) {
+    bob.can_deliver = false;
     count_aloud(ann, 2);
-    settle();
-    BOOST_TEST(bob.heard == "1 2 ");
-    BOOST_TEST(bob.counted().handler_failures == 2U);
+    world.run_for(5s);
+    BOOST_TEST(bob.service->delivered().empty());
+    BOOST_TEST(bob.counted().handler_failures == 1U);
     BOOST_TEST(bob.host.has_said("deliver() failed: spilled"));
+    BOOST_TEST(bob.service->status().failure.ends_with("deliver() failed: spilled"));
+    BOOST_TEST((refusal_of(bob, "hello") == errc::unavailable));
+
+    bob.can_deliver = true;
+    world.run_for(6s);
+    BOOST_TEST(bob.heard == "1 2 ");
+    BOOST_TEST(bob.service->status().failure.empty());
+    BOOST_TEST(!refusal_of(bob, "hello"));
+}
+
+BOOST_FIXTURE_TEST_CASE(an_own_operation_whose_delivery_fails_is_published_and_delivered_later, trio) {
+    bob.can_deliver = false;
+    BOOST_TEST((bob.say("tea") == errc::queued));
+    bob.can_deliver = true;
+    world.run_for(11s);
+    bob.say("milk");
+    settle();
+    BOOST_TEST(bob.heard == "tea milk ");
+    BOOST_TEST(ann.heard == "tea milk ");
+}
+
+BOOST_AUTO_TEST_CASE(no_checkpoint_spreads_a_failed_delivery) {
+    trio here(small_log, "/data");
+    // Ann is the first member, and so saves the checkpoints for all.
+    here.ann.can_deliver = false;
+    here.bob.say("tea");
+    here.world.run_for(100ms);
+    here.ann.can_deliver = true;
+    here.bob.say("milk");
+    here.await([&] { return log_of(here.cat).entries().empty(); });
+    here.restart(here.cat.host, net::sim::ending::stopped);
+    here.settle();
+    BOOST_TEST(here.cat.heard == "[tea] [milk] ");
 }
 
 BOOST_FIXTURE_TEST_CASE(operations_and_stability_cross_a_line_of_nodes_which_then_fall_silent, causal_lab) {
