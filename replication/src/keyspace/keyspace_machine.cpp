@@ -462,7 +462,11 @@ void keyspace_machine::expect_node() const {
 }
 
 std::string keyspace_machine::describe_unserved(std::uint32_t number) const {
-    return fmt::format("no replica of shard {} was linked, loaded and ready for a request in time{}", number,
+    const shard_replica& own = shard(number);
+    const bool awaits_own_copy =
+        std::ranges::any_of(own.servers(), [&own](link_id link) { return !own.may_forward(link); });
+    return fmt::format("no replica of shard {} was linked, loaded and ready for a request in time{}{}",
+                       number, awaits_own_copy ? "; this node waits for the copy from its own disk" : "",
                        describe_replicas(number));
 }
 

@@ -113,6 +113,9 @@ std::optional<link_id> request_client::choose(const keyspace_machine& space, std
     // replica with disk trouble, too, since they would miss the latest writes there. So they would at one that is cut off.
     std::vector<std::tuple<bool, bool, bool, std::uint64_t, link_id>> ranked;
     for (const link_id link : own.servers()) {
+        if (!own.may_forward(link)) [[unlikely]] {
+            continue;
+        }
         const shard_peer& peer = own.peers().at(link);
         const bool is_healthy = !peer.theirs.has_disk_trouble && !peer.theirs.is_cut_off;
         if (peer.node == preferred && attempts == 0 && peer.theirs.serves && is_healthy &&

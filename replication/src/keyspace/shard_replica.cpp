@@ -56,6 +56,11 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 // An open copy closes again if it turns out to be stale (shard/rejoin/rejoiner.hpp). So does one that may have
 // missed confirmed writes, such as a copy that is no longer counted, and whose node becomes a replica again.
 //
+// **A node's own requests never go behind its disk.** A restored copy may have writes that no other copy has. An update
+// at another replica would then start from an older value, and replace them. So the requests wait for an intact copy,
+// which opens within the load timeout. Any other copy may stay closed for long, so they go to a replica that has
+// reported all of its batches (may_forward).
+//
 // **Serving is not confirming.** At the level `local`, the serving copy answers alone, and may lag. For any other
 // level, it counts copies (request_server::count):
 //
@@ -71,6 +76,35 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && is_responsible() && !space_.shared.is_restoring;
+}
+
+bool shard_replica::may_forward(link_id link) const {
+    // An incomplete copy has no channels, and so never delivers anything.
+    if (!restored_ || stage() == copy_stage::absent) {
+        return true;
+    }
+    // A forwarded write could arrive here after this copy has opened, and the next request would miss it.
+    const bool opens_soon = stage() == copy_stage::loading && !space_.shared.gives_up_shards &&
+                            std::ranges::binary_search(replicas_, space_.shared.self.node) && is_intact();
+    return !opens_soon && has_restored_batches(link);
+}
+
+bool shard_replica::has_restored_batches(link_id link) const {
+    const auto channel = copy_->channels().find(link);
+    return channel != copy_->channels().end() &&
+           restored_->leq(copy_->data().progress().links().at(channel->second.id).has);
+}
+
+void shard_replica::forget_restored_batches() {
+    const auto has_them = [this](node_id node) {
+        return node == space_.shared.self.node || std::ranges::any_of(servers_, [&](link_id link) {
+                   return peers_.at(link).node == node && has_restored_batches(link);
+               });
+    };
+    // A reload hands the batches over under other numbers, so no peer may ever report the restored ones.
+    if (!restored_->leq(copy_->data().delta().joined()) || std::ranges::all_of(replicas_, has_them)) {
+        restored_.reset();
+    }
 }
 
 bool shard_replica::has_opened_everywhere() const noexcept {
@@ -222,6 +256,9 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         if (was_loading && copy_->data().is_current()) {
             end_loading();
         }
+        if (restored_ && stage() == copy_stage::loaded) [[unlikely]] {
+            forget_restored_batches();
+        }
         due = std::min({due, space_.shared.gives_up_shards ? net::no_deadline : identity_.renewal_due(),
                         is_removal_due_ ? next_removal_ : net::no_deadline, quorum_->next_tick(now),
                         was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
@@ -292,6 +329,7 @@ void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shar
     host(now, std::move(placed));
     life_ = filled{.intact_with =
                        copy_->data().disk()->is_filled() ? std::optional(batch_vector()) : std::nullopt};
+    restored_ = copy_->data().delta().joined();
 }
 
 void shard_replica::watch_identity(net::monotonic_time now) {
@@ -544,6 +582,7 @@ void shard_replica::drop_copy(net::monotonic_time now) {
     add_counters(status(), space_.counters);
     close_channels(now);
     is_removal_due_ = false;
+    restored_.reset();
     quorum_.reset();
     std::exchange(copy_, nullptr)->drop();
     ++space_.counters.dropped;

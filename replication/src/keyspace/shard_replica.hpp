@@ -90,6 +90,9 @@ public:
     /// True if this node accepts requests.
     [[nodiscard]] bool serves() const noexcept;
 
+    /// True if this node's own requests may go to the peer on `link`, without missing writes on this node's disk.
+    [[nodiscard]] bool may_forward(link_id link) const;
+
     /// True if all members agree on the replicas, and each of these has an open copy.
     [[nodiscard]] bool has_opened_everywhere() const noexcept;
 
@@ -200,6 +203,9 @@ private:
     void watch_identity(net::monotonic_time now);
     /// True if the copy is counted, has been open before, and has lost none of its batches since.
     [[nodiscard]] bool is_intact() const;
+    [[nodiscard]] bool has_restored_batches(link_id link) const;
+    /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
+    void forget_restored_batches();
     /// Makes the copy load again, and open only on evidence.
     void close(net::monotonic_time now);
     void end_loading();
@@ -255,6 +261,8 @@ private:
     std::shared_ptr<shard_copy> copy_;
     /// Exists as long as `copy_`.
     std::optional<shard_quorum> quorum_;
+    /// The batches that the copy has brought from the disk, until it is open and all replicas have them.
+    std::optional<batch_vector> restored_;
     bool is_running_ = false;
     /// True once the log has said that the copy waits for absent holders.
     bool has_warned_ = false;
