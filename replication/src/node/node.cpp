@@ -177,6 +177,7 @@ net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
     if (limit == 0) {
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
+    co_await impl_->until_directory_read();
     constexpr std::size_t steps_per_turn = 4096;
     key_listing listing(*type, std::move(prefix), std::move(after), limit);
     std::optional<key_listing::page> found;

@@ -216,6 +216,8 @@ net::task<> node_impl::run() {
     is_running_ = true;
     if (shard_.has_disk()) {
         co_await net::shielded(recover(), stop_requested_);
+        has_read_directory_ = true;
+        reading_ended_.set();
     } else if (restore_.needs_files()) {
         co_await net::shielded(prepare_restore(), stop_requested_);
     }
@@ -248,6 +250,7 @@ void node_impl::close() noexcept {
     }
     restore_.stop();
     shard_.close();
+    reading_ended_.set();
     is_running_ = false;
 }
 
@@ -349,6 +352,16 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
 net::task<> node_impl::caught_up() {
     co_await restore_.until_complete();
     co_await shard_.caught_up();
+}
+
+net::task<> node_impl::until_directory_read() {
+    if (shard_.has_disk() && !has_read_directory_) {
+        co_await reading_ended_.wait();
+        if (!has_read_directory_) {
+            throw_error(errc::stopping,
+                        fmt::format("node {} stops before it has read its directory", self().node));
+        }
+    }
 }
 
 std::string node_impl::describe_loading() const {

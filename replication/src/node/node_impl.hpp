@@ -85,6 +85,10 @@ public:
     [[nodiscard]] bool is_loading() const noexcept { return shard_.is_loading() || restore_.is_pending(); }
 
     [[nodiscard]] net::task<> caught_up();
+
+    /// Waits until the objects have all that the directory holds, if there is one. Throws errc::stopping if the node
+    /// ends first.
+    [[nodiscard]] net::task<> until_directory_read();
     [[nodiscard]] std::string describe_loading() const;
 
     [[nodiscard]] backup_catalog& backups() noexcept { return backups_; }
@@ -372,6 +376,9 @@ private:
     bool is_running_ = false;
     /// Never reset. A banned node is also fenced.
     bool is_banned_ = false;
+    bool has_read_directory_ = false;
+    /// Set once the directory is read, or the node has ended.
+    net::event reading_ended_;
 };
 
 } // namespace phoenix::replication::detail

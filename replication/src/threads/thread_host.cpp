@@ -6,9 +6,12 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+
+#include "node/node_impl.hpp"
 
 #include <fmt/format.h>
 
@@ -180,6 +183,8 @@ net::task<> thread_host::serve(net::scope& children, thread_host* host) {
 net::task<> thread_host::serve_calls(net::scope& tasks, thread_host* host) {
     host->tasks_ = &tasks;
     const scope_exit at_end([host] { host->tasks_ = nullptr; });
+    // Otherwise, an update would start from an empty object, and replace the value on the disk.
+    co_await net::when_any(host->until_directory_read(), host->until_idle_stop());
     co_await host->pump();
     if (host->background_ != nullptr) {
         host->background_->cancel();
@@ -187,6 +192,33 @@ net::task<> thread_host::serve_calls(net::scope& tasks, thread_host* host) {
     const net::monotonic_time deadline = net::later(host->loop_->now(), host->options_.stop_grace);
     while (host->running_tasks() > 0 && host->loop_->now() < deadline) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
+    }
+}
+
+net::task<> thread_host::until_directory_read() {
+    try {
+        co_await node_access::impl(*node_).until_directory_read();
+        co_return;
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+    }
+    // The error of node::run() says more, and ends this task.
+    co_await net::sleep_until(net::no_deadline);
+}
+
+net::task<> thread_host::until_idle_stop() {
+    while (!is_closed_) {
+        has_work_->reset();
+        is_signalled_ = false;
+        if (!is_closed_) {
+            co_await has_work_->wait();
+        }
+    }
+    while (entered_ != 0) {
+        co_await net::sleep_for(handover_pause);
+    }
+    if (queue_.size() > 0 || !increments_.empty()) {
+        co_await net::sleep_until(net::no_deadline);
     }
 }
 

@@ -91,6 +91,9 @@ private:
     [[nodiscard]] static net::task<> serve_background(net::scope& tasks, thread_host* host);
     [[nodiscard]] net::task<> run_node();
     [[nodiscard]] std::size_t running_tasks() const noexcept;
+    [[nodiscard]] net::task<> until_directory_read();
+    /// Ends once a stop has begun, unless calls or writes were accepted before it.
+    [[nodiscard]] net::task<> until_idle_stop();
     [[nodiscard]] net::task<> pump();
     /// Adds a round of increments to `sums_`. Returns false if there were none.
     bool collect();

@@ -380,6 +380,30 @@ BOOST_AUTO_TEST_CASE(a_view_opens_only_once_the_directory_has_been_read) {
     BOOST_TEST(error_of([&] { return failing.view_of<counter>("hits"); }) == errc::stopping);
 }
 
+BOOST_AUTO_TEST_CASE(a_worker_never_goes_behind_the_directory) {
+    const net::testing::temporary_folder folder;
+    node_options options = options_of(1);
+    options.directory = folder.path();
+    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+        64UL * 1024;
+    const auto add_one = [](auto held) {
+        held.update([](int& sum) { ++sum; });
+    };
+    for (int start = 0; start < 5; ++start) {
+        node_thread one(options, quiet());
+        BOOST_CHECK(one.update<value<int>>("starts", add_one));
+        BOOST_CHECK(start == 3 ? one.remove<counter>("hits") : one.increment("hits"));
+        // This stop must not let the queued writes begin early.
+        if (start != 1) {
+            BOOST_CHECK(one.flush());
+            BOOST_TEST(count_at(one, "hits") == (start + 1) % 4);
+            const view<value<int>> starts = one.view_of<value<int>>("starts");
+            const auto shown = starts.read();
+            BOOST_TEST(shown->get_or(0) == start + 1);
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(the_destructor_of_a_thread_local_variable_may_read_and_write) {
     node_thread one(options_of(1), quiet());
     const view<counter> hits = one.view_of<counter>("hits");

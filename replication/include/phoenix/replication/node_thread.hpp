@@ -77,7 +77,8 @@ struct thread_options {
 class node_thread {
 public:
     /// Each constructor starts the thread, and returns once the node exists. It throws the exceptions of the matching
-    /// constructor of `node`, of net::loop, and of thread_options::before_run. The thread blocks all signals.
+    /// constructor of `node`, of net::loop, and of thread_options::before_run. The thread blocks all signals. Calls,
+    /// writes and views begin once the node has read its directory.
     explicit node_thread(const node_options& options, thread_options thread = {});
     node_thread(type_registry types, const node_options& options, thread_options thread = {});
 
