@@ -395,7 +395,7 @@ std::string_view kv_clients::obstacle() const {
             processes_, [](const auto& each) { return each.second.machine->next_deadline().has_value(); })) {
         return "a lease or a TTL does not end";
     }
-    const log_index last(std::numeric_limits<std::uint32_t>::max());
+    const log_index last(std::numeric_limits<std::uint64_t>::max() / 2);
     const bool are_current = std::ranges::all_of(followers_, [&](const follower& each) {
         return each.is_loaded && each.copy == ledger_.part_at(each.prefix, last);
     });

@@ -263,8 +263,8 @@ bool raft_cluster::is_settled() const {
                const raft::consensus& core = *each.core();
                const host& first = cluster_[1];
                return core.leader() && core.log().members().is_voter(core.self()) &&
-                      !core.log().members().is_joint() && each.group->applied() == core.log().last() &&
-                      core.log().last() == first.group->applied() &&
+                      !core.log().members().is_joint() && each.group->status().applied == core.log().last() &&
+                      each.group->applied() == first.group->applied() &&
                       clients_.digest(each.options.id) == clients_.digest(first.options.id);
            });
 }

@@ -243,7 +243,6 @@ exit_code recover(raft_arguments& options) {
                     "Next, for each of the other peers, including lost ones that come back:\n"
                     "  1. Stop it, and remove the directory `raft` from its --data directory.\n"
                     "  2. Start it. Unless it joins by itself, run `phoenix-admin raft add ID {}`.\n"
-                    "Fencing numbers of lost writes can occur again: use `phoenix-admin raft raise`.\n"
                     "Never start lost peers with their old directories: they could form a second group.",
                     best.name(), best.last.second, best.address));
 }
@@ -288,8 +287,7 @@ void add_change_commands(CLI::App& command, raft_arguments& options) {
                         "Voters with the highest priority are preferred as leaders",
                         detail::whole_number{0, UINT32_MAX});
     CLI::App* const raise = add_change(
-        "raise",
-        "Let all new fencing numbers exceed NUMBER, as after the loss of writes. It never lowers them");
+        "raise", "Let all new fencing numbers exceed NUMBER, as after a wrong clock. It never lowers them");
     // Revisions never fall, so a number near an overflow could not be taken back. JavaScript counts exactly up to 2^53,
     // and half of that range stays free.
     detail::bind_number(*raise, "NUMBER", options.number, "At most 2^52", detail::whole_number{0, 1ULL << 52})

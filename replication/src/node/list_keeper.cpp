@@ -118,7 +118,7 @@ net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout
         co_return result<>::rejected(errc::busy, "this node is bootstrapping a list already");
     }
     const scope_exit guard([this] { is_bootstrapping_ = false; });
-    co_await group_.allow_stale_read(timeout);
+    co_await service_.until_started(group_name, timeout);
     co_await discard_lost_group(timeout);
     std::string obstacle = exchange_.bootstrap_obstacle();
     if (obstacle.empty()) {

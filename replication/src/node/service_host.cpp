@@ -60,6 +60,7 @@ void service_host::set_memory_max(std::size_t bytes) {
 void service_host::attach(node_impl& core) {
     core_ = &core;
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
+    groups_.set_cluster_clock(std::bind_front(&node_impl::cluster_time, &core));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
     groups_.set_memory_max(options_.memory_max);
     groups_.on_log_bytes(

@@ -265,6 +265,32 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
 
 BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_group) {
     lab here;
+    here.common.bootstrap_expect = 3;
+    const test_node& first = here.add_host(disk);
+    const test_node& second = here.add_host(disk, &first);
+    here.add_host(disk, &first)->admin().dial(second.address());
+    // The group is lost before it has committed a list.
+    here.await([&] { return list_of(first).status().voters.size() == 3; });
+    here.world.run_for(5ms);
+    BOOST_REQUIRE(list_of(first).status().number == 0);
+    for (test_node& each : here.nodes()) {
+        each.options.peers = {here[1].address(), here[2].address(), here[3].address()};
+        each.options.bootstrap_expect = 0;
+        here.world.kill(each.machine());
+    }
+    use_directory(here[2], "/second");
+    use_directory(here[3], "/second");
+    here.start_machines();
+    here.world.run_for(2s);
+
+    BOOST_TEST(is_outcome(here.await(first, list_of(first).bootstrap()), ok, ""));
+    BOOST_TEST(has_logged(first, "raft_group_discarded"));
+    here.world.run_for(3s);
+    BOOST_TEST(list_of(here[3]).status().voters == (ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_CASE(a_list_whose_file_is_lost_returns_from_the_log_of_its_group) {
+    lab here;
     here.bootstrap({disk, disk});
     for (test_node& each : here.nodes()) {
         each.options.peers = {here[1].address(), here[2].address(), here[3].address()};
@@ -276,9 +302,10 @@ BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_grou
     use_directory(here[2], "/second");
     use_directory(here[3], "/second");
     here.start_machines();
-    here.world.run_for(2s);
+    here.world.run_for(6s);
 
-    BOOST_TEST(is_outcome(here.await(here[1], list_of(here[1]).bootstrap()), ok, ""));
+    BOOST_TEST(is_outcome(here.await(here[1], list_of(here[1]).bootstrap()), rejected, "already has"));
+    BOOST_TEST(here.await(here[1], list_of(here[1]).recover()).is_ok());
     here.world.run_for(3s);
     BOOST_TEST(list_of(here[3]).status().voters == (ids{1, 2, 3}));
 }

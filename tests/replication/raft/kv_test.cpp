@@ -99,9 +99,10 @@ BOOST_FIXTURE_TEST_CASE(an_addition_keeps_the_deadline_and_needs_an_integer, kv_
 }
 
 BOOST_FIXTURE_TEST_CASE(revisions_can_be_raised_but_not_lowered, kv_lab) {
-    BOOST_CHECK(await(2, map(2).raise_revisions(log_index(1000))));
+    const log_index floor(put("drink", "milk").value + 1000);
+    BOOST_CHECK(await(2, map(2).raise_revisions(floor)));
     BOOST_CHECK(await(2, map(2).raise_revisions(log_index(5))));
-    BOOST_TEST(put("drink", "tea") > log_index(1000));
+    BOOST_TEST(put("drink", "tea") > floor);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_prefix_is_listed_in_pages, kv_lab) {

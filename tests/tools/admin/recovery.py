@@ -152,8 +152,11 @@ def copy_one(peers, operator):
     operator.expect(1, "no answer from", "status")
     # After a restart, the peer may not know yet that the value was committed.
     with kept.client() as client:
-        stale = client.pipeline([("READONLY",), ("GET", "raft:tea")])[1]
-        expect(stale in (VALUE, None), f"expected a stale read without a majority, found {stale}")
+        try:
+            stale = client.pipeline([("READONLY",), ("GET", "raft:tea")])[1]
+            expect(stale == VALUE, f"expected a stale read without a majority, found {stale}")
+        except ReplyError as error:
+            expect("only a leader can tell" in str(error), f"expected a wait for a leader, found {error}")
     start(peers[2:])
     until_all_vote(peers)
 

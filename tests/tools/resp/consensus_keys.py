@@ -75,8 +75,8 @@ def check_conditions(peer):
         expect_equal(client.pipeline([("SET", key, "bob", "IFEQ", "ann", "EX", 100), ("TTL", key), ("DELEX", key, "IFEQ", "bob"),
                                       ("TTL", key), ("SET", key, "eve"), ("PTTL", key)]), ["OK", 100, 1, -2, "OK", -1])
         expect(client("PHOENIX.RAFT", "REVISION", key)[1] > fence, "expected a higher fencing number")
-        client.pipeline([("PHOENIX.RAFT", "RAISE", 10**9), ("SET", key, "eve")])
-        expect(client("PHOENIX.RAFT", "REVISION", key)[1] > 10**9, "expected a raised fencing number")
+        client.pipeline([("PHOENIX.RAFT", "RAISE", fence + 10**9), ("SET", key, "eve")])
+        expect(client("PHOENIX.RAFT", "REVISION", key)[1] > fence + 10**9, "expected a raised fencing number")
         expect_equal(client.pipeline([("DELEX", key), ("WAIT", 2, 20_000)]), [1, 2])
 
 

@@ -329,13 +329,14 @@ def next_fencing_number(peer, key="raft:lock"):
 
 
 def fencing_numbers_can_only_be_raised(admin, peer):
-    admin.expect(0, "exceed 1000000", "raft", "raise", 1_000_000, at=peer)
+    floor = next_fencing_number(peer) + 1_000_000
+    admin.expect(0, f"exceed {floor}", "raft", "raise", floor, at=peer)
     raised = next_fencing_number(peer)
     admin.expect(0, "exceed 5", "raft", "raise", 5, at=peer)
     for number in 2**52 + 1, 2**64 + 5, "1e9":
         admin.expect(2, "NUMBER: expected", "raft", "raise", number, at=peer)
     later = next_fencing_number(peer)
-    expect(1_000_000 < raised < later < 1_000_100, f"expected rising numbers just above 1000000, found {raised} and {later}")
+    expect(floor < raised < later < floor + 100, f"expected rising numbers just above {floor}, found {raised} and {later}")
 
 
 def until_stored(peer):

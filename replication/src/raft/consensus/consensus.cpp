@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/number_max.hpp"
 #include "base/options_check.hpp"
 #include "raft/consensus/input_checks.hpp"
 
@@ -729,7 +730,9 @@ void consensus::lead(net::monotonic_time now) {
     role_ = raft::role::leader;
     contradicted_.reset();
     set_leader(self());
-    leading_.emplace(log_, options_, out_, cause_, timer_.promise(), now, time_min_);
+    const term_opening opening{cause_, self().node,
+                               cluster_time_ ? std::min(cluster_time_(), usual_incarnation_max) : 0};
+    leading_.emplace(log_, options_, out_, opening, timer_.promise(), now, time_min_);
 }
 
 void consensus::follow(net::monotonic_time now, term present, const member_id& leader) {

@@ -26,7 +26,9 @@
 #include "raft/consensus/output.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -114,6 +116,9 @@ public:
 
     /// Sets the least entry::time with which this member begins a term as the leader.
     void raise_time(std::chrono::microseconds least) noexcept { time_min_ = least; }
+
+    /// Sets the source of term_opening::cluster_time_us, which is 0 without one.
+    void set_cluster_clock(std::function<std::uint64_t()> time_us) { cluster_time_ = std::move(time_us); }
 
     /// Returns true if a snapshot from last_leader() contradicts committed entries. It must not be installed then.
     [[nodiscard]] bool disputes(net::monotonic_time now, const snapshot_point& point);
@@ -263,6 +268,7 @@ private:
     bool is_unfit_ = false;
     /// Reads that were forwarded to `leader_`.
     std::vector<std::uint64_t> forwarded_reads_;
+    std::function<std::uint64_t()> cluster_time_;
 };
 
 } // namespace phoenix::replication::raft

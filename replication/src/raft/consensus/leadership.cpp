@@ -16,7 +16,7 @@ constexpr net::nanoseconds leader_disk_timeout = std::chrono::seconds(1);
 
 } // namespace
 
-leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
+leadership::leadership(entry_log& log, const raft_options& options, outbox& out, const term_opening& opening,
                        net::nanoseconds promise, net::monotonic_time now, std::chrono::microseconds time_min)
     : log_(log), options_(options), out_(out), began_(now), time_before_(std::max(log.last_time(), time_min)),
       first_(log.last().next()), rounds_(promise / 100 * (100 - options.clock_drift_percent)),
@@ -25,10 +25,7 @@ leadership::leadership(entry_log& log, const raft_options& options, outbox& out,
     add_peers(first_);
     // Entries of earlier terms are committed only together with one of this term. Without the no-op, they and all reads
     // would wait for the next proposal (Ongaro, section 6.4).
-    crdt::byte_writer data;
-    data.write_byte(static_cast<std::uint8_t>(cause));
-    data.write_varint(out_.self().node);
-    append(entry_kind::no_op, shared_bytes::copy_of(data.bytes()), now);
+    append(entry_kind::no_op, opening.encode(), now);
 }
 
 replica_progress* leadership::find(const member_id& id) noexcept {

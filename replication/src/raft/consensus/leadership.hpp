@@ -14,6 +14,7 @@
 #include "raft/consensus/outbox.hpp"
 #include "raft/consensus/read_rounds.hpp"
 #include "raft/consensus/replica_progress.hpp"
+#include "raft/consensus/term_opening.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -26,7 +27,7 @@ class leadership {
 public:
     /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this
     /// object. `promise` is the time for which a member that has heard from the leader elects no other.
-    leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
+    leadership(entry_log& log, const raft_options& options, outbox& out, const term_opening& opening,
                net::nanoseconds promise, net::monotonic_time now, std::chrono::microseconds time_min);
 
     // --- Requests. `from` is the member that receives the answer, if one is needed.

@@ -4,6 +4,9 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/number_max.hpp"
+#include "raft/consensus/term_opening.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,8 +22,8 @@ constexpr std::size_t sessions_max = 1000;
 constexpr std::size_t settled_max = 65'536;
 constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 
-/// Identifies the layout of the first part of a snapshot: "PHXRAFT3".
-constexpr std::uint64_t applied_state_format = 0x3354'4641'5258'4850;
+/// Identifies the layout of the first part of a snapshot: "PHXRAFT4".
+constexpr std::uint64_t applied_state_format = 0x3454'4641'5258'4850;
 
 /// The first byte of a fence's result.
 enum class verdict : std::uint8_t { applied, prevented, expired };
@@ -145,16 +148,32 @@ std::optional<operation_effect> applied_state::apply(log_index index, const entr
             fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node",
                         index.value, static_cast<unsigned>(next.kind)));
     }
-    machine_.entry_index_ = index_ = index;
-    const std::chrono::microseconds time_before = std::exchange(time_, next.time);
+    const std::chrono::microseconds time_before = time_;
+    const numbering numbering_before = numbering_;
+    move_to(index, next);
     try {
         return execute(next);
     } catch (...) {
         // The entry does not count as applied. The exception may be a local one, while other members apply the entry.
-        machine_.entry_index_ = index_ = index.previous();
+        index_ = index.previous();
+        numbering_ = numbering_before;
+        machine_.entry_index_ = number();
         time_ = time_before;
         throw;
     }
+}
+
+void applied_state::move_to(log_index index, const entry& next) {
+    if (next.kind == entry_kind::no_op) [[unlikely]] {
+        const term_opening opening = term_opening::decode(next.data.bytes());
+        if (!has_begun() || opening.follows_recovery()) {
+            const std::uint64_t least = numbering_.offset + 1 + index.value;
+            numbering_ = {index, std::max(opening.cluster_time_us, least) - index.value};
+        }
+    }
+    index_ = index;
+    machine_.entry_index_ = number();
+    time_ = next.time;
 }
 
 std::optional<operation_effect> applied_state::execute(const entry& next) {
@@ -237,10 +256,10 @@ std::optional<operation_effect> applied_state::apply(const entry& next, const op
             return operation_effect{kind::early, from.id, from.attempt};
         }
         if (next.kind == fence_entry) {
-            stored = &in.results.add(from.id.number, {index_, settle(from.data)});
+            stored = &in.results.add(from.id.number, {number(), settle(from.data)});
         } else {
-            stored = &in.results.record(from.id.number, index_,
-                                        [&] { return machine_.apply({index_, time_, from.data}); });
+            stored = &in.results.record(from.id.number, number(),
+                                        [&] { return machine_.apply({number(), time_, from.data}); });
         }
     }
     return operation_effect{stored->index != log_index() ? kind::executed : kind::prevented, from.id,
@@ -366,6 +385,8 @@ void applied_state::write(crdt::byte_writer& out, bool is_for_backup) const {
     out.write_varint(static_cast<std::uint64_t>(time_.count()));
     out.write_fixed64(applied_state_format);
     out.write_varint(machine_.snapshot_version());
+    out.write_varint(numbering_.first.value);
+    out.write_varint(numbering_.offset);
     crdt::write_value(out, is_for_backup);
     if (!is_for_backup) {
         write_sessions(out);
@@ -402,6 +423,8 @@ void applied_state::read(crdt::byte_reader& in) {
                     "expected a Raft snapshot of this release of Phoenix, found one of another release");
     }
     set_version(in.read_varint());
+    numbering_.first = log_index(in.read_varint(index_.value, "the first entry of a group"));
+    numbering_.offset = in.read_varint(number_max, "an offset of the entries' numbers");
     sessions_.clear();
     settled_.clear();
     settled_order_.clear();
@@ -410,7 +433,7 @@ void applied_state::read(crdt::byte_reader& in) {
     if (!is_from_backup_) {
         read_sessions(in);
     }
-    machine_.entry_index_ = index_;
+    machine_.entry_index_ = number();
     machine_.restore(in);
 }
 

@@ -6,6 +6,11 @@
 // each result until the process has received it, so a retry is not applied a second time. A fence is an entry that
 // settles an unknown outcome: if the operation was not applied before the fence, it never will be. Source: D. Ongaro,
 // "Consensus: Bridging Theory and Practice", 2014, section 6.3.
+//
+// Users never see the index of an entry, but its *number*: command::index, receipt::index and the positions of watches.
+// The log of a new group begins with index 1, and that of a restored or recovered one repeats the indexes of lost
+// entries. So the first term of each such group moves the numbers up to the cluster time, in microseconds. That exceeds
+// the numbers of all earlier groups, unless one of them has committed more than one entry per microsecond of its life.
 #pragma once
 
 #include <phoenix/crdt/byte_stream.hpp>
@@ -84,7 +89,7 @@ struct operation_effect {
     operation_id id;
     /// See operation::attempt.
     std::uint64_t attempt = 0;
-    /// The entry that has executed the operation, or 0.
+    /// The number of the entry that has executed the operation, or 0.
     log_index index = {};
     /// Valid until the state changes.
     std::span<const std::byte> reply = {};
@@ -117,14 +122,33 @@ public:
     std::optional<operation_effect> apply(log_index index, const entry& next);
 
     /// Moves past an entry that cannot be applied.
-    void skip(log_index index, const entry& next) noexcept {
-        machine_.entry_index_ = index_ = index;
-        time_ = next.time;
-    }
+    void skip(log_index index, const entry& next) { move_to(index, next); }
 
     [[nodiscard]] const state_machine& machine() const noexcept { return machine_; }
 
     [[nodiscard]] log_index index() const noexcept { return index_; }
+
+    /// The number of the entry at index().
+    [[nodiscard]] log_index number() const noexcept { return number_of(index_); }
+
+    /// These two hold for the entries from first_index() on.
+    [[nodiscard]] log_index number_of(log_index index) const noexcept {
+        return log_index(index.value + numbering_.offset);
+    }
+
+    [[nodiscard]] log_index index_of(log_index number) const noexcept {
+        return log_index(number.value - numbering_.offset);
+    }
+
+    /// The no-op with which the numbers have last moved up.
+    [[nodiscard]] log_index first_index() const noexcept { return numbering_.first; }
+
+    /// False until the first term of this group is applied. The state is then empty, or that of a backup.
+    [[nodiscard]] bool has_begun() const noexcept { return numbering_.offset != 0 && !is_from_backup_; }
+
+    /// True if the group has begun with an empty state, and was never recovered. Only the first members can then
+    /// precede first_index().
+    [[nodiscard]] bool is_original() const noexcept { return numbering_.first.value <= 2; }
 
     /// The group's snapshot version. It is 1 before the first `version_entry`, even if the machine lacks that version.
     [[nodiscard]] std::uint32_t version() const noexcept { return version_; }
@@ -145,11 +169,9 @@ public:
     /// state_machine::snapshot(). After the next restore(), reading the snapshot throws errc::unavailable.
     [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot();
 
-    /// Like snapshot(), but the result has no sessions, and a state that is restored from it is_from_backup().
+    /// Like snapshot(), but the result has no sessions. The next entry after its restore first calls
+    /// state_machine::end_leases() on all members.
     [[nodiscard]] std::unique_ptr<snapshot_parts> snapshot_for_backup();
-
-    /// True until the next entry, which first calls state_machine::end_leases() on all members.
-    [[nodiscard]] bool is_from_backup() const noexcept { return is_from_backup_; }
 
     /// Restores a part of a snapshot. The first part replaces everything. Throws crdt::decode_error, and the
     /// exceptions of the state machine.
@@ -160,6 +182,12 @@ public:
 
 private:
     class open_snapshot;
+
+    struct numbering {
+        log_index first;
+        /// The difference between numbers and indexes. It never decreases.
+        std::uint64_t offset = 0;
+    };
 
     struct kept_verdict {
         /// The index of the fence.
@@ -177,6 +205,8 @@ private:
         [[nodiscard]] bool can_follow(std::uint64_t predecessor) const noexcept;
     };
 
+    /// Sets the index, the number and the time to those of an entry.
+    void move_to(log_index index, const entry& next);
     void write(crdt::byte_writer& out, bool is_for_backup) const;
     void write_sessions(crdt::byte_writer& out) const;
     void read_sessions(crdt::byte_reader& in);
@@ -196,6 +226,7 @@ private:
     std::array<std::uint64_t, 2> encodings_{};
     bool is_from_backup_ = false;
     log_index index_;
+    numbering numbering_;
     std::chrono::microseconds time_{0};
     std::map<std::uint64_t, session> sessions_;
     /// The verdicts of the most recent fences.

@@ -5,6 +5,7 @@
 
 #include "base/number_max.hpp"
 #include "raft/consensus/input_checks.hpp"
+#include "raft/consensus/term_opening.hpp"
 #include "raft/group/applied_state.hpp"
 #include "raft/group/state_comparison.hpp"
 
@@ -50,10 +51,7 @@ std::optional<std::span<const std::byte>> check_layout(entry_kind kind, std::spa
         expect_between("a snapshot version", 2, UINT32_MAX, in.read_varint());
         in.expect_end();
     } else if (kind == entry_kind::no_op) {
-        crdt::byte_reader in(data);
-        std::ignore = in.read_byte();
-        std::ignore = in.read_varint();
-        in.expect_end();
+        std::ignore = term_opening::decode(data);
     } else {
         throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}",
                                                           static_cast<unsigned>(kind)));

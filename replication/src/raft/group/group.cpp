@@ -47,12 +47,7 @@ namespace {
 }
 
 [[nodiscard]] net::task<> until_complete(hosted_group* of, net::nanoseconds timeout) {
-    const hosted_group::obstacle restoring = [of] {
-        return of->is_readable()    ? std::string()
-               : of->is_restoring() ? "this node is restoring a snapshot"
-                                    : "this node does not have the data yet: " + of->diagnose();
-    };
-    co_await of->wait_while(restoring, "reading", timeout);
+    return of->wait_while([of] { return of->reading_obstacle(); }, "reading", timeout);
 }
 
 } // namespace
@@ -83,7 +78,7 @@ bool group::is_readable() const noexcept {
 }
 
 log_index group::applied() const noexcept {
-    return hosted_->applied();
+    return hosted_->applied_number();
 }
 
 raft::watch group::watch(log_index from) {
@@ -189,16 +184,22 @@ net::task<change> watch::next() {
         co_await group_->until_applied(next_);
         co_await cancellation_check();
         const entry_log& log = group_->core().log();
-        if (next_ <= log.base()) {
+        const applied_state& state = group_->state();
+        if (next_ == log_index(1) && state.is_original()) {
+            next_ = state.number_of(state.first_index());
+        }
+        if (const log_index first = state.number_of(std::max(log.base().next(), state.first_index()));
+            next_ < first) {
             throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "
                                                      "entry {}: read the state, and watch from there on",
-                                                     group_->name(), next_.value, log.base().next().value));
+                                                     group_->name(), next_.value, first.value));
         }
-        const log_index index = std::exchange(next_, next_.next());
+        const log_index number = std::exchange(next_, next_.next());
+        const log_index index = state.index_of(number);
         if (group_->has_executed(index)) {
             const entry& found = log.at(index);
             const std::span<const std::byte> data = operation::decode(found.kind, found.data.bytes()).data;
-            change made{index, found.time, {data.begin(), data.end()}};
+            change made{number, found.time, {data.begin(), data.end()}};
             co_return made;
         }
     }

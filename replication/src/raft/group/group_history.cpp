@@ -1,5 +1,7 @@
 #include "raft/group/group_history.hpp"
 
+#include "raft/consensus/term_opening.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -50,9 +52,9 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
     const entry& next = log.at(index);
     std::vector<group_event> added;
     if (next.kind == entry_kind::no_op) {
-        crdt::byte_reader in(next.data.bytes());
-        const auto cause = static_cast<election_cause>(in.read_byte());
-        const node_id leader = node_id(in.read_varint());
+        const term_opening opening = term_opening::decode(next.data.bytes());
+        const election_cause cause = opening.cause;
+        const node_id leader = opening.leader;
         added.push_back(
             {index, next.term, cause,
              fmt::format("node {} leads term {}, because {}", leader, next.term.value, to_string(cause)),

@@ -51,16 +51,42 @@ void hosted_group::start(group_host& host, saved_state before) {
         core_->raise_time(saved->time + saved->age);
     }
     logged_until_ = core_->log().last();
-    readable_from_ = log_index();
-    if (replays_at_start) {
-        core_->commit_recorded();
-        const log_index recorded = core_->log().committed();
-        // A process may have stopped during its first catch-up. The entry that adds this member follows all older data.
-        const bool has_caught_up =
-            recorded != log_index() && core_->log().members_at(recorded).has(core_->self());
-        readable_from_ = has_caught_up ? std::optional(recorded) : std::nullopt;
+    core_->set_cluster_clock(context_.cluster_time);
+    core_->commit_recorded();
+    const entry_log& log = core_->log();
+    const log_index recorded = log.committed();
+    // A process may have stopped during its first catch-up. The entry that adds this member follows all older data.
+    const bool has_caught_up = recorded != log_index() && log.members_at(recorded).has(core_->self());
+    readable_from_ = has_caught_up ? std::optional(recorded) : std::nullopt;
+    tail_ = {log.last(), log.last_term(), log.last_time()};
+    for (log_index index = log.last(); index > recorded && !tail_.has_commands; index = index.previous()) {
+        tail_.has_commands = is_command(log.at(index).kind);
     }
-    set_restoring(core_->log().snapshot().index != log_index());
+    set_restoring(log.snapshot().index != log_index());
+}
+
+bool hosted_group::is_tail_settled() const noexcept {
+    // An entry of a later term follows all entries of the tail that were committed.
+    if (state_.index() >= tail_.last || core_->log().term_at(state_.index()) > tail_.last_term) {
+        return true;
+    }
+    // Other entries than commands change the state only by their time.
+    const std::optional<std::chrono::microseconds> deadline = state_.next_deadline();
+    return !tail_.has_commands && (!deadline || *deadline > tail_.last_time);
+}
+
+std::string hosted_group::reading_obstacle() const {
+    if (is_readable()) {
+        return {};
+    }
+    if (is_restoring_) {
+        return "this node is restoring a snapshot";
+    }
+    return (is_running() && readable_from_ && !is_tail_settled()
+                ? "this node has restarted, and only a leader can tell whether its last entries were "
+                  "committed: "
+                : "this node does not have the data yet: ") +
+           diagnose();
 }
 
 void hosted_group::stop(const std::string& why) {
@@ -355,6 +381,9 @@ void hosted_group::apply() {
         while (state_.index() < log.applied() && failure_.empty() &&
                context_.applying.admit(apply_ticket_, context_.loop.statistics().turns)) {
             apply_or_skip(state_.index().next());
+            if (state_.index() == state_.first_index() && observer != nullptr) [[unlikely]] {
+                observer->renumbered(state_.is_original());
+            }
             const net::nanoseconds took = clock.now() - began;
             context_.applying.spend(took);
             apply_speed_.record(took);
@@ -418,7 +447,7 @@ void hosted_group::apply(log_index index) {
         applied_bytes_ += next.cost();
     }
     const std::optional<operation_effect> found = state_.apply(index, next);
-    if (is_command(next.kind) && (!found || found->index != index)) {
+    if (is_command(next.kind) && (!found || found->index != state_.number())) {
         skipped_.insert(index);
     }
     if (found) {
@@ -705,13 +734,13 @@ net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string
     co_return result<>();
 }
 
-net::task<> hosted_group::until_applied(log_index index) {
-    while (!is_running() || applied() < index) {
+net::task<> hosted_group::until_applied(log_index number) {
+    while (!is_running() || applied_number() < number) {
         if (!failure_.empty()) {
-            throw_unavailable(fmt::format("waiting for entry {} of", index.value), failure_);
+            throw_unavailable(fmt::format("waiting for entry {} of", number.value), failure_);
         }
         if (was_removed()) {
-            throw_unavailable(fmt::format("waiting for entry {} of", index.value), diagnose());
+            throw_unavailable(fmt::format("waiting for entry {} of", number.value), diagnose());
         }
         changed_.reset();
         co_await changed_.wait();

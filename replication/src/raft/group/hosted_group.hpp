@@ -81,13 +81,8 @@ public:
 
     // --- Starting and stopping.
 
-    /// If true, start() applies the entries that an earlier process has recorded as committed, without waiting for a
-    /// leader. Stale reads wait for these entries. Without any, they wait for those that the first leader has
-    /// committed, since a state that this node has yet to receive is not empty.
-    bool replays_at_start = false;
-
     /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
-    /// restore it next.
+    /// restore it next. The entries that an earlier process has recorded as committed are applied without a leader.
     void start(group_host& host, saved_state before);
 
     /// Stops taking part, and ends all requests with this reason.
@@ -174,6 +169,11 @@ public:
     /// The last entry that was applied to the state; 0 while the state is incomplete.
     [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
 
+    /// See group::applied().
+    [[nodiscard]] log_index applied_number() const noexcept {
+        return is_restoring_ || !state_.has_begun() ? log_index() : state_.number();
+    }
+
     /// The total entry::cost() of all entries that this process has applied. Excludes save entries and state reports,
     /// so that one snapshot cannot trigger the next.
     [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
@@ -195,8 +195,11 @@ public:
     /// See group::is_readable().
     [[nodiscard]] bool is_readable() const noexcept {
         return is_running() && !is_restoring_ && readable_from_ && state_.index() >= *readable_from_ &&
-               !state_.is_from_backup();
+               state_.has_begun() && is_tail_settled();
     }
+
+    /// Returns the reason why the group is not is_readable(), or an empty string.
+    [[nodiscard]] std::string reading_obstacle() const;
 
     /// True if this node was a member, and gets no further entries.
     [[nodiscard]] bool was_removed() const noexcept {
@@ -256,8 +259,8 @@ public:
     /// See group::catch_up().
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
-    /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
-    [[nodiscard]] net::task<> until_applied(log_index index);
+    /// Waits until applied_number() is at least `number`. Throws errc::unavailable if it never will be.
+    [[nodiscard]] net::task<> until_applied(log_index number);
 
     /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each applied entry,
     /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
@@ -281,6 +284,18 @@ public:
     [[nodiscard]] bool hears(const member_id& who) const;
 
 private:
+    /// The end of the log at start(). The commit index reaches the disk late, so the previous process may have applied
+    /// and confirmed entries beyond the recorded one.
+    struct log_tail {
+        log_index last;
+        term last_term;
+        std::chrono::microseconds last_time{0};
+        /// True if a command follows the recorded commit index.
+        bool has_commands = false;
+    };
+
+    /// True if the state lacks no change that the previous process can have shown. Precondition: !is_restoring().
+    [[nodiscard]] bool is_tail_settled() const noexcept;
     void notice_leader();
     void poll_observer();
     void take_answers();
@@ -345,8 +360,10 @@ private:
 
     applied_state state_;
     bool is_restoring_ = false;
-    /// The entry that stale reads wait for; nullopt while it is unknown. See `replays_at_start`.
+    /// The entry that stale reads wait for: the last one that an earlier process has recorded as committed. Without
+    /// any, it is unknown until the first leader names one, since a state that has yet to arrive is not empty.
     std::optional<log_index> readable_from_;
+    log_tail tail_;
     std::string failure_;
     bool has_failed_entry_ = false;
     /// The term of the last contradiction that was logged.

@@ -10,7 +10,9 @@ using std::chrono::microseconds;
 lease_id lease_table::grant(const command& at, microseconds length, lease_id least) {
     // Limit the length to half of the type's range (146,000 years), so that the end time cannot overflow.
     length = std::clamp(length, microseconds(0), microseconds::max() / 2);
-    last_id_ = std::max(last_id_ + 1, static_cast<std::uint64_t>(least));
+    // A mere count would repeat the ids of a lost group, whose holders could then renew and revoke the leases of
+    // others.
+    last_id_ = std::max({last_id_ + 1, at.index.value, static_cast<std::uint64_t>(least)});
     const lease_id made{last_id_};
     leases_.emplace(made, lease{length, at.time + length});
     ends_.reschedule(made, std::nullopt, at.time + length);

@@ -151,6 +151,10 @@ void raft_service::set_scheduler(std::function<void(std::function<void()>)> defe
     context_->defer = std::move(defer);
 }
 
+void raft_service::set_cluster_clock(std::function<std::uint64_t()> time_us) {
+    context_->cluster_time = std::move(time_us);
+}
+
 format_declaration raft_service::format_of(const std::string& name, state_machine& machine) {
     const auto [oldest, latest] = machine.snapshot_versions();
     if (oldest == 0 || latest < oldest || latest - oldest > 1) {
@@ -396,6 +400,12 @@ std::vector<member_change> raft_service::plan_changes(const std::string& name, w
 net::task<> raft_service::make_change(const std::string& name, member_change change,
                                       net::nanoseconds timeout) {
     return raft::make_change(&group_named(name), change, timeout);
+}
+
+net::task<> raft_service::until_started(const std::string& name, net::nanoseconds timeout) {
+    hosted_group& group = group_named(name);
+    return group.wait_while([&group] { return group.is_restoring() ? group.diagnose() : std::string(); },
+                            "starting", timeout);
 }
 
 net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {

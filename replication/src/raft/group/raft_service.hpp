@@ -73,6 +73,9 @@ public:
     /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
     void set_scheduler(std::function<void(std::function<void()>)> defer);
 
+    /// Sets the function that returns node::cluster_time(). Call this before run().
+    void set_cluster_clock(std::function<std::uint64_t()> time_us);
+
     /// Makes the logs of all groups share a part of node_options::memory_max, or of no limit if that is 0.
     void set_memory_max(std::size_t bytes);
 
@@ -122,6 +125,10 @@ public:
     /// Makes one of these changes. Throws like group::add_member().
     [[nodiscard]] net::task<> make_change(const std::string& name, member_change change,
                                           net::nanoseconds timeout);
+
+    /// Waits until an open group runs, and has restored its snapshot. The group need not exist yet. Throws
+    /// errc::unavailable.
+    [[nodiscard]] net::task<> until_started(const std::string& name, net::nanoseconds timeout);
 
     /// See node_admin::until_rejoined().
     [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);

@@ -1,7 +1,6 @@
 // The state of a group in a backup, from which a new group is bootstrapped.
 //
-// The new group's log continues the indexes of the old one, so that no revision and no fencing number is lowered. Its
-// members, terms and sessions are new.
+// The new group's log continues the indexes of the old one. Its members, terms and sessions are new.
 #pragma once
 
 #include <phoenix/replication/raft/state_machine.hpp>

@@ -44,6 +44,8 @@ public:
     const std::function<void()> request_tick;
     /// See raft_service::set_scheduler().
     std::function<void(std::function<void()>)> defer;
+    /// See raft_service::set_cluster_clock().
+    std::function<std::uint64_t()> cluster_time;
     peer_links links;
     relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval()};
     cluster_view cluster;

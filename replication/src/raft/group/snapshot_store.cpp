@@ -352,7 +352,7 @@ net::task<> snapshot_store::found() {
     }
     group_.core().campaign(context.loop.now());
     group_.wake();
-    co_await group_.until_applied(group_.core().log().last());
+    co_await group_.until_applied(log_index(1)); // the first entry with a number is the no-op of this term
 }
 
 } // namespace phoenix::replication::raft

@@ -15,7 +15,6 @@ void kv_feed::attach(hosted_group& group) noexcept {
                    group.name());
     group_ = &group;
     group.observer = this;
-    group.replays_at_start = true;
 }
 
 void kv_feed::notify(const kv_change& change, std::uint64_t position) {
@@ -37,9 +36,22 @@ void kv_feed::restart() {
     const bool had_state = std::exchange(has_state_, false) || history_.latest() != log_index();
     reported_ = std::max(reported_, history_.latest());
     history_.clear(machine_.revision());
+    start_ = log_index(1);
     for (const cursor_index* const cursors : {&keys_, &prefixes_}) {
         for (const auto& [key, each] : *cursors) {
             each->has_gap_ = each->has_gap_ || had_state || each->next_ <= history_.forgotten();
+        }
+    }
+    wake_all();
+}
+
+void kv_feed::renumbered(bool is_original) {
+    history_.clear(machine_.revision());
+    start_ = is_original ? machine_.revision().next() : log_index(1);
+    for (const cursor_index* const cursors : {&keys_, &prefixes_}) {
+        for (const auto& [key, each] : *cursors) {
+            each->next_ = each->next_ == log_index(1) ? start_ : each->next_;
+            each->has_gap_ = each->has_gap_ || each->next_ <= history_.forgotten();
         }
     }
     wake_all();
@@ -94,7 +106,7 @@ void kv_feed::poll() {
 kv_cursor::kv_cursor(kv_feed& feed, std::string key, bool is_prefix, log_index from,
                      std::function<void()> wake)
     : feed_(feed), key_(std::move(key)), is_prefix_(is_prefix), wake_(std::move(wake)),
-      next_(std::max(from, log_index(1))), has_gap_(next_ <= feed.history_.forgotten()) {
+      next_(from > log_index(1) ? from : feed.start_), has_gap_(next_ <= feed.history_.forgotten()) {
     const kv_history& history = feed_.history_;
     for (std::uint64_t at = has_gap_ ? history.end() : history.seek(next_); at < history.end();) {
         const std::uint64_t position = at;

@@ -54,6 +54,10 @@ public:
     /// Reports that a snapshot replaces the state.
     void restart();
 
+    /// Reports that the revisions have jumped. The skipped ones may have had changes that are lost, so all earlier
+    /// positions become gaps.
+    void renumbered(bool is_original) override;
+
     /// Wakes the call of with_lock() that has this lease, if it runs on this node.
     void wake(lease_id claimant) noexcept;
 
@@ -82,6 +86,8 @@ private:
     const kv_machine& machine_;
     hosted_group* group_ = nullptr;
     kv_history history_;
+    /// The position for which revision 1 stands: the first one of a kv that has begun empty.
+    log_index start_{1};
     cursor_index keys_;
     cursor_index prefixes_;
     /// The number of elements in `prefixes_` for each length.

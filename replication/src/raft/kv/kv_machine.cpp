@@ -149,7 +149,10 @@ void kv_machine::execute(const kv_step& step, const command& next, kv_reply& rep
         end_lease(lease_id{step.number}, change_kind::removed);
         break;
     case kv_action::raise:
-        revision_offset_ += step.number - std::min(step.number, revision().value);
+        if (step.number > revision().value) {
+            revision_offset_ += step.number - revision().value;
+            feed_.renumbered(false);
+        }
         break;
     }
 }

@@ -217,7 +217,8 @@ struct group_event {
     node_id leader = 0;
 };
 
-/// The state of a Raft group as one node sees it.
+/// The state of a Raft group as one node sees it. Its indexes count the entries of the log from 1, so compare them only
+/// with each other, and not with a receipt::index.
 struct group_status {
     struct follower {
         member_id id;
@@ -321,8 +322,9 @@ public:
     [[nodiscard]] log_index position() const noexcept { return next_; }
 
     /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
-    /// the entries; in that case, read the state and start a new watch from there. Throws errc::unavailable if this
-    /// node has stopped applying entries, or is no longer a member.
+    /// the entries, or if the position is from before the group was created or recovered; in that case, read the state
+    /// and start a new watch from there. Throws errc::unavailable if this node has stopped applying entries, or is no
+    /// longer a member.
     [[nodiscard]] net::task<change> next();
 
 private:
@@ -420,17 +422,18 @@ public:
     /// before the call. Otherwise, the result is `rejected` with errc::unavailable, and the state must not be read.
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout = default_timeout);
 
-    /// Prepares a local read, which needs no other node but may be arbitrarily stale. Waits only while this node is
-    /// starting or restoring a snapshot. Throws errc::unavailable with the reason.
+    /// Prepares a local read, which needs no other node but may be arbitrarily stale. Waits until this node has had
+    /// the data once, and its state is no older than its disk. That takes a leader if the log has ended with commands
+    /// that are not known to be committed (docs/guides/raft.md). Throws errc::unavailable with the reason.
     [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
 
     /// True if allow_stale_read() would not wait.
     [[nodiscard]] bool is_readable() const noexcept;
 
-    /// The index of the last entry that this node has applied.
+    /// The command::index of the last entry that this node has applied; 0 while it has no complete state.
     [[nodiscard]] log_index applied() const noexcept;
 
-    /// Returns a watch that begins at index `from` of the log. The first index of a group is 1.
+    /// Returns a watch that begins at index `from` of the log. 1 stands for the first entry of the group.
     [[nodiscard]] raft::watch watch(log_index from);
 
     // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if
@@ -490,7 +493,7 @@ public:
 
     /// Calls `callback` with the present status, and then with each change, in order. Callbacks run like those of
     /// objects (docs/guides/events.md), and may use the node. A leader that is cut off learns late that it has a
-    /// successor, so this is no lock: use the term as a fencing number.
+    /// successor, so this is no lock: use kv::with_lock() to protect a resource.
     [[nodiscard]] subscription on_leader(leader_callback callback) const;
 
     /// True if this node keeps its groups on disk. The node then applies an entry only once it is on disk.

@@ -8,8 +8,9 @@
 //   const subscription colors = settings.on_change("color", [](std::span<const raft::kv::event> events) { ... });
 //   const result<> done = co_await settings.with_lock("painter", "alice", 3s, paint);
 //
-// Each change has a revision: the index of its log entry, plus an offset if an operator has raised the revisions.
-// Revisions are equal on all members, and only grow, even across deletions. A key has the revision of its last write.
+// Each change has a revision: the command::index of its log entry, plus an offset if an operator has raised the
+// revisions. Revisions are equal on all members, and only grow, even across deletions, restores and recoveries. A key
+// has the revision of its last write.
 //
 // A time to live (TTL) and a lease run on the group's time, which stops while there is no leader: they may end late,
 // but never early. A transaction, with its keys and values, must fit into one command (`command_bytes_max`).
@@ -64,7 +65,7 @@ public:
     kv(raft::group group, std::shared_ptr<kv_machine> machine);
 
     // --- Reading. At the level `majority`, a read is linearizable. At `local`, it needs no other node, even after a
-    // restart from the disk, and may be arbitrarily stale; it waits only until this node has had the data once. Other
+    // restart from the disk, and may be arbitrarily stale; it waits like group::allow_stale_read(). Other
     // levels throw errc::invalid_options.
 
     struct lookup {
@@ -175,8 +176,8 @@ public:
     [[nodiscard]] net::task<result<receipt>> add(std::string_view key, std::int64_t amount,
                                                  net::nanoseconds timeout = default_timeout);
 
-    /// Makes all later revisions exceed `floor`, which is at most 2^62. Use it if fencing numbers are in use that the
-    /// group no longer knows, as after group::recover().
+    /// Makes all later revisions exceed `floor`, which is at most 2^62. Use it if the numbers of a lost group may
+    /// repeat, because the clock has gone back since. If it raises them, watchers get errc::compacted.
     [[nodiscard]] net::task<result<receipt>> raise_revisions(log_index floor,
                                                              net::nanoseconds timeout = default_timeout);
 
@@ -216,7 +217,8 @@ public:
         /// Waits for changes, and returns those of one or more whole revisions. A cancelled wait skips nothing. Only
         /// one call may wait at a time. Throws errc::unavailable like watch::next(). Throws errc::compacted if this
         /// node lacks the next change: it keeps about the last 4 MiB of changes, and none from before a snapshot that
-        /// it has restored. In that case, read again, and watch from there.
+        /// it has restored, or from before the group was created or recovered. In that case, read again, and watch from
+        /// there.
         [[nodiscard]] net::task<std::vector<event>> next();
 
         /// The revision from which a new watcher would continue this one, on any member.
@@ -231,7 +233,7 @@ public:
         std::shared_ptr<state> state_;
     };
 
-    /// Returns a watcher of the changes whose revisions are at least `from`.
+    /// Returns a watcher of the changes whose revisions are at least `from`. 1 stands for the kv's first change.
     [[nodiscard]] watcher watch(std::string key, log_index from) const;
     [[nodiscard]] watcher watch_prefix(std::string prefix, log_index from) const;
 

@@ -268,8 +268,8 @@ public:
         log_index fencing_number;
     };
 
-    /// Begins a lease that ends `length` after this command, unless it is renewed. Its id is at least `least`, and
-    /// exceeds all earlier ones.
+    /// Begins a lease that ends `length` after this command, unless it is renewed. Its id is at least `least` and the
+    /// command's index, and exceeds all earlier ones.
     [[nodiscard]] lease_id grant(const command& at, std::chrono::microseconds length, lease_id least = {});
 
     /// False if the lease has ended.

@@ -48,7 +48,8 @@ struct term {
     std::uint64_t value = 0;
 };
 
-/// The position of an entry in the log of a group. The first entry has index 1.
+/// The position of an entry in the log of a group. Commands, receipts and watches count from the cluster time at which
+/// the group began, in microseconds. Only group_status counts from 1.
 struct log_index {
     constexpr log_index() noexcept = default;
 
@@ -110,7 +111,8 @@ public:
 // --- The state machine.
 
 struct command {
-    /// The command's position in the log. It increases with each command, so it can serve as a fencing number.
+    /// The command's position in the log. It increases with each command, so it can serve as a fencing number. A new,
+    /// restored or recovered group begins above the indexes of earlier ones, unless the clock has gone back.
     log_index index;
     /// The group's time, which advances only while the group has a leader. It never decreases (raft::entry::time).
     std::chrono::microseconds time;

@@ -46,7 +46,7 @@ private:
 
 /// Kinds from `first_group_kind` upwards are opaque to the consensus algorithm.
 enum class entry_kind : std::uint8_t {
-    no_op = 0,         ///< begins a term. Its data is the election_cause and the leader's node id
+    no_op = 0, ///< begins a term. Its data is the election_cause, the leader's node id and its cluster time
     configuration = 1, ///< the members of the group, effective as soon as the entry is appended
 };
 
