@@ -74,7 +74,7 @@ int main(int argc, char** argv) try {
     net::loop loop(net::make_asio_driver(host));
     replication::node node(loop, options);
     visitor visits(host, node);
-    const auto watching = node.on_change(
+    const auto watching = node.on_any_change(
         [&](const replication::change& seen) {
             if (seen.object.key() != "last") {
                 return; // each visit changes both objects, so print once

@@ -34,10 +34,10 @@ struct shared_state {
 /// Removes the counters of deleted routes, until it is cancelled.
 static net::task<> sweep(shared_state& state, const raft::kv::held_lock& /*lock*/) {
     for (key_page page;;) {
-        page = co_await state.here.list<counter>("hits:", page.next);
+        page = co_await or_throw(state.here.list<counter>("hits:", page.next));
         for (const std::string& key : page.keys) {
             const std::string name = "route:" + key.substr(key.find(':') + 1);
-            const auto route = co_await state.settings.get(name);
+            const auto route = co_await state.settings.read(name);
             if (route && !route.value.found) {
                 state.here.open<counter>(key).remove();
             }
@@ -63,8 +63,8 @@ static void add_routes(httplib::Server& server, node_thread& thread, shared_stat
         const std::string target = routes->get("route:" + request.matches.str(1));
         const std::string user = request.get_header_value("User").substr(0, 64);
         const auto take = [&](node&) {
-            const request_options window{.lifetime = 1min, .keeps_deadline = true};
-            return state.quotas.update(state.take, user, 1, consistency_level::majority, 1s, window);
+            return state.quotas.update(state.take, user, 1, expiry::unless_set(1min),
+                                       call_options(consistency_level::majority, 1s));
         };
         if (target.empty()) {
             response.status = 404;
@@ -80,7 +80,7 @@ static void add_routes(httplib::Server& server, node_thread& thread, shared_stat
         const std::string key = "route:" + request.matches.str(1);
         const auto write = [&](node&) {
             return request.method == "PUT" ? state.settings.put(key, request.body)
-                                           : state.settings.erase(key);
+                                           : state.settings.remove(key);
         };
         response.status = thread.call(write).get() ? 204 : 503;
     };

@@ -52,23 +52,23 @@ private:
         const consistency_level on_two_disks = consistency_level::majority.durable();
 
         if (verb == "PUT" && lifetime > 0s) {
-            const replication::request_options expiring{.lifetime = lifetime};
-            const auto written = co_await sessions_.update(put_, id, text, on_two_disks, 5s, expiring);
+            const auto ends = replication::expiry::after(lifetime);
+            const auto written = co_await sessions_.update(put_, id, text, ends, on_two_disks);
             co_return to_string(written);
         }
         if (verb == "RENEW" && lifetime > 0s) {
-            const auto renewed = co_await sessions_.expire_after<session>(id, lifetime, on_two_disks, 5s);
+            const auto renewed = co_await sessions_.expire_after<session>(id, lifetime, on_two_disks);
             co_return renewed && !renewed.value ? "none" : to_string(renewed);
         }
         if (verb == "GET") {
-            const auto found = co_await sessions_.read<session>(id, consistency_level::majority, 5s);
+            const auto found = co_await sessions_.read<session>(id, consistency_level::majority);
             if (!found) {
                 co_return to_string(found);
             }
             co_return found.value.empty() ? "none" : "ok " + *found.value.get();
         }
         if (verb == "DEL") {
-            const auto removed = co_await sessions_.remove<session>(id, on_two_disks, 5s);
+            const auto removed = co_await sessions_.remove<session>(id, on_two_disks);
             co_return to_string(removed);
         }
         co_return "rejected: expected PUT id seconds text, GET id, RENEW id seconds, or DEL id";

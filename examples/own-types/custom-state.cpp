@@ -59,8 +59,7 @@ net::task<> race(replication::node& pit, replication::node& track) {
         return laps.drive("ann", 107'300);
     };
     auto spa = track.open<lap_times>("spa");
-    const auto sent =
-        co_await spa.update(drive, replication::consistency_level::others(1), std::chrono::seconds(5));
+    const auto sent = co_await spa.update(drive, replication::consistency_level::others(1));
     std::cout << (sent ? "" : "the pit has not answered\n");
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }

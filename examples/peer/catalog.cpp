@@ -137,7 +137,8 @@ private:
         const auto change = [&](auto all) {
             all.put(name, finish_table(builder, table));
         };
-        co_return co_await backends_.update(change, consistency_level::majority.durable(), timeout_);
+        const call_options on_most_disks(consistency_level::majority.durable(), timeout_);
+        co_return co_await backends_.update(change, on_most_disks);
     }
 
     net::task<result<>> remove(std::string name) {
@@ -145,11 +146,12 @@ private:
             all.remove(name);
         };
         // The peak goes first: if that is rejected, nothing has changed.
-        const result<> forgotten = co_await peaks_.update(change, consistency_level::local, timeout_);
+        const result<> forgotten = co_await peaks_.update(change, timeout_);
         if (!forgotten) {
             co_return forgotten;
         }
-        co_return co_await backends_.update(change, consistency_level::majority.durable(), timeout_);
+        const call_options on_most_disks(consistency_level::majority.durable(), timeout_);
+        co_return co_await backends_.update(change, on_most_disks);
     }
 
     /// Waits for no other node, since reports are frequent, and the loss of one does little harm.
@@ -160,17 +162,18 @@ private:
         const auto change = [&](auto all) {
             all.update(name, [&](auto peak) { peak.join(peak_load{connections}); });
         };
-        co_return co_await peaks_.update(change, consistency_level::local, timeout_);
+        co_return co_await peaks_.update(change, timeout_);
     }
 
     /// Needs a majority, so that two sides of a partition cannot activate different releases.
     net::task<result<>> activate(std::string release) {
-        co_return co_await settings_.put("release", release, std::nullopt, timeout_);
+        co_return co_await settings_.put("release", release, timeout_);
     }
 
     /// Reads only this node's copies, so balancers get an answer during a partition, although it may be stale.
     net::task<result<>> route(std::string& rows) {
-        const auto active = co_await settings_.get("release", consistency_level::local, timeout_);
+        const auto active =
+            co_await settings_.read("release", call_options(consistency_level::local, timeout_));
         if (!active) {
             co_return active;
         }

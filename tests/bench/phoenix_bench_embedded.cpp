@@ -271,7 +271,8 @@ void receive_in_node(const settings& options, board& shared) {
 net::task<> send_from_node(side* near, const settings* options, workload* load, const board* far) {
     replication::node& node = near->node;
     near->loop.spawn(node.run());
-    const auto linked = co_await node.read_barrier(replication::consistency_level::all, 20s);
+    const auto linked =
+        co_await node.read_barrier(replication::call_options(replication::consistency_level::all, 20s));
     linked.throw_if_failed();
     auto hits = node.open<replication::counter>("hits");
     const auto write = [&](const std::string& key, std::string_view value) {
@@ -289,7 +290,8 @@ net::task<> send_from_node(side* near, const settings* options, workload* load, 
         load->write_burst(*far, write);
     }
     const auto mark = node.mark();
-    const auto received = co_await node.until_acknowledged(mark, replication::consistency_level::all, 20s);
+    const auto received = co_await node.until_acknowledged(
+        mark, replication::call_options(replication::consistency_level::all, 20s));
     received.throw_if_failed();
     while (options->measures_delay && far->seen < load->writes()) {
         co_await net::sleep_for(1ms);

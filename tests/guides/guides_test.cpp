@@ -145,14 +145,14 @@ net::task<> use_levels(node& node) {
     const auto increment = [](auto count) {
         count.increment();
     };
-    const auto written = co_await hits.update(increment, consistency_level::majority, 1s);
+    const auto written = co_await hits.update(increment, call_options(consistency_level::majority, 1s));
     if (!written) {
         std::cerr << to_string(written) << '\n';
     }
     BOOST_TEST(written.is_ok());
 
     co_await settle();
-    const auto fresh = co_await node.read_barrier(consistency_level::majority, 1s);
+    const auto fresh = co_await node.read_barrier(call_options(consistency_level::majority, 1s));
     if (fresh) {
         std::cout << hits->value() << '\n';
     }
@@ -179,7 +179,7 @@ net::task<> use_stock(node& node) {
         const auto sell = [](auto items) {
             items.decrement(2);
         };
-        const auto sold = co_await tea.update(sell, consistency_level::majority, 1s);
+        const auto sold = co_await tea.update(sell, call_options(consistency_level::majority, 1s));
         is_sold = sold.is_ok();
     }
     BOOST_TEST(is_sold);
@@ -195,7 +195,7 @@ net::task<> use_lock(node& node) {
     co_await or_throw(locks.with_lock("kettle", "ann", 10s, make_tea));
 
     co_await net::sleep_for(5s);
-    const auto holder = co_await locks.get("kettle");
+    const auto holder = co_await locks.read("kettle");
     BOOST_TEST(!holder.value_or_throw().found.has_value());
 }
 
@@ -211,6 +211,40 @@ net::task<> stand_for_janitor(raft::kv jobs, std::string name) {
     for (;;) {
         const result<> ended = co_await jobs.with_lock("janitor", name, 5s, std::bind_front(sweep, jobs));
         std::cout << "no longer the janitor: " << to_string(ended) << '\n';
+    }
+}
+
+net::task<> run_job(std::string text) {
+    std::cout << "running " << text << '\n';
+    co_await net::sleep_for(7s);
+}
+
+/// Runs the jobs that no other worker has claimed. The claims end with the lease.
+net::task<> run_jobs(raft::kv jobs, const raft::kv::held_lease& held) {
+    const call_options patient = 1h; // the loss of the lease cancels the wait
+    const result<raft::kv::page> listed = co_await jobs.list("job/");
+    for (const raft::kv::item& job : listed.value.items) {
+        const std::string claim = "claim/" + job.key;
+        raft::kv::transaction take;
+        take.expect(job.key, job.revision).expect(claim, raft::kv::absent).put(claim, "", held.lease());
+        const auto taken = co_await jobs.commit(take, patient);
+        if (taken) {
+            co_await run_job(job.value);
+            raft::kv::transaction finish;
+            finish.expect(held.lease()).remove(job.key).remove(claim);
+            const auto finished = co_await jobs.commit(finish, patient);
+            std::cout << job.key << ": " << to_string(finished) << '\n';
+        }
+    }
+}
+
+net::task<> be_worker(raft::kv jobs) {
+    for (;;) {
+        const result<> round = co_await jobs.with_lease(5s, std::bind_front(run_jobs, jobs));
+        if (!round) {
+            std::cerr << to_string(round) << '\n';
+        }
+        co_await net::sleep_for(1s);
     }
 }
 
@@ -230,23 +264,29 @@ net::task<> use_kv(node& node) {
             }
         });
 
-    const raft::kv::page listed = co_await or_throw(map.list("worker/", 1000));
-    raft::kv::watcher workers = map.watch_prefix("worker/", listed.watch_from);
+    std::map<std::string, std::string> states;
+    raft::kv::page page;
+    do {
+        page = co_await or_throw(map.list("worker/", page.next));
+        for (const raft::kv::item& each : page.items) {
+            states[each.key] = each.value;
+        }
+    } while (page.next);
+    raft::kv::watcher workers = map.watch_prefix("worker/", page.watch_from);
 
     raft::kv::transaction launch;
-    launch.expect("route/shop", raft::kv::absent).put("route/shop", "10.0.0.7").erase("route/beta");
-    result<raft::kv::receipt> done = co_await map.commit(launch);
-    if (done.outcome == outcome::unknown) {
-        done = co_await map.resolve(done.value.id);
-    }
+    launch.expect("route/shop", raft::kv::absent).put("route/shop", "10.0.0.7").remove("route/beta");
+    const result<raft::kv::receipt> done = co_await map.commit(launch);
     if (done.error == errc::conflict) {
         std::cout << done.value.key << " has revision " << done.value.found << '\n';
     }
 
-    const raft::kv::receipt granted = co_await or_throw(map.grant(10s));
-    co_await or_throw(map.put("worker/7", "idle", granted.lease));
-    co_await or_throw(map.renew(granted.lease)); // within every 10 s
+    co_await or_throw(map.put("job/" + std::to_string(node.self().node), "tea"));
+    co_await net::when_any(be_worker(map), net::sleep_for(25s));
+    const raft::kv::page open = co_await or_throw(map.list("job/"));
+    BOOST_TEST(open.items.empty());
 
+    co_await or_throw(map.put("worker/7", "idle", expiry::after(10s)));
     const std::vector<raft::kv::event> changes = co_await workers.next();
     BOOST_TEST(changes.at(0).key == "worker/7");
     co_await net::sleep_for(1s);
@@ -274,7 +314,7 @@ net::task<> use_events(node& node) {
             ++closed;
         }
     };
-    const subscription rooms = node.on_change<set<std::string>>("room:", on_room, [&] { is_loaded = true; });
+    const auto rooms = node.on_change_prefix<set<std::string>>("room:", on_room, [&] { is_loaded = true; });
 
     bool is_leader = false;
     const raft::group group = node.open_kv("settings").group();
@@ -293,7 +333,7 @@ net::task<> use_events(node& node) {
     std::vector<std::string> keys;
     key_page page;
     do {
-        page = co_await node.list<set<std::string>>("room:", page.next);
+        page = co_await or_throw(node.list<set<std::string>>("room:", page.next));
         keys.insert(keys.end(), page.keys.begin(), page.keys.end());
     } while (page.next);
 
@@ -475,25 +515,24 @@ net::task<> use_keyspace(node& node) {
     co_await settle();
 
     const consistency_level majority = consistency_level::majority;
-    const auto added = co_await carts.update(add, "cart:17", "tea", majority, 1s);
+    const auto added = co_await carts.update(add, "cart:17", "tea", majority);
     added.throw_if_failed();
-    const result<basket> found = co_await carts.read<basket>("cart:17", majority, 1s);
+    const result<basket> found = co_await carts.read<basket>("cart:17", majority);
     found.throw_if_failed();
     BOOST_TEST(to_string(added) == "ok");
     BOOST_TEST(found.value_or_throw().contains("tea"));
 
-    const result<bool> exists = co_await carts.expire_after<basket>("cart:17", 30min, majority, 1s);
+    const result<bool> exists = co_await carts.expire_after<basket>("cart:17", 30min, majority);
     exists.throw_if_failed();
-    const request_options for_an_hour{.lifetime = 1h};
-    const auto renewed = co_await carts.update(add, "cart:17", "rum", majority, 1s, for_an_hour);
+    const auto renewed = co_await carts.update(add, "cart:17", "rum", expiry::after(1h), majority);
     renewed.throw_if_failed();
     BOOST_TEST((exists.value && renewed.is_ok()));
 
     causal_token token; // or causal_token::parse(cookie)
-    const request_options session{.token = &token};
-    const auto quick = co_await carts.update(add, "cart:17", "gin", consistency_level::local, 1s, session);
+    const call_options session(consistency_level::local, 1s, &token);
+    const auto quick = co_await carts.update(add, "cart:17", "gin", session);
     quick.throw_if_failed();
-    const auto mine = co_await carts.read<basket>("cart:17", consistency_level::local, 1s, session);
+    const auto mine = co_await carts.read<basket>("cart:17", session);
     mine.throw_if_failed();
     BOOST_TEST((quick.is_ok() && mine.value.contains("gin")));
 
@@ -505,7 +544,7 @@ net::task<> use_keyspace(node& node) {
     co_await settle();
     BOOST_TEST(total == 3U);
 
-    const result<key_page> page = co_await carts.list<basket>("cart:", std::nullopt, 1000, majority, 1s);
+    const result<key_page> page = co_await carts.list<basket>("cart:", std::nullopt, 1000, majority);
     page.throw_if_failed();
     BOOST_TEST(page.value.keys == std::vector<std::string>{"cart:17"});
 }
@@ -522,12 +561,10 @@ net::task<> use_quota(node& node) {
     co_await settle();
 
     const std::string key = "quota:ann";
-    request_options window{.lifetime = 1min, .keeps_deadline = true};
     const std::uint32_t shard = quotas.shard_of(key);
     const std::vector<node_id> replicas = quotas.status(shard).replicas;
-    window.preferred = replicas.empty() ? node_id() : replicas[shard % replicas.size()];
-    const result<std::int64_t> left =
-        co_await quotas.update(take, key, 1, consistency_level::local, 1s, window);
+    const node_id one = replicas.empty() ? node_id() : replicas[shard % replicas.size()];
+    const auto left = co_await quotas.update(take.preferring(one), key, 1, expiry::unless_set(1min));
     const bool is_allowed = left && left.value >= 0;
     BOOST_TEST((is_allowed && left.value >= 97));
 }
@@ -586,7 +623,7 @@ net::task<> write_to_peer(node& node) {
     const auto add = [](auto items) {
         items.add("oolong");
     };
-    const auto written = co_await basket.update(add, consistency_level::others(1), 60s);
+    const auto written = co_await basket.update(add, call_options(consistency_level::others(1), 60s));
     written.throw_if_failed();
 }
 
@@ -817,7 +854,7 @@ BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
         const auto increment = [](auto count) {
             count.increment();
         };
-        return node.open<counter>("hits").update(increment, consistency_level::majority, 5s);
+        return node.open<counter>("hits").update(increment, consistency_level::majority);
     };
     const result<> counted = thread.call(count_hit).get();
     BOOST_TEST((counted && thread.flush() && hits->value() == 1));

@@ -254,7 +254,8 @@ private:
         };
         replication::result<> added;
         if (index < depots) {
-            added = co_await own.placed->space.update(own.placed->add, name, number, level, 2s);
+            added = co_await own.placed->space.update(own.placed->add, name, number,
+                                                      replication::call_options(level, 2s));
         } else {
             auto agent = own->open_agent<courier>(name);
             added = co_await agent.parcels.update(add, level, 2s);
@@ -271,7 +272,7 @@ private:
         const std::set<std::uint64_t> due = confirmed_[index];
         replication::result<number_set> found;
         if (index < depots) {
-            found = co_await own.placed->space.read<number_set>(name, level, 2s);
+            found = co_await own.placed->space.read<number_set>(name, replication::call_options(level, 2s));
         } else {
             auto agent = own->open_agent<courier>(name);
             found = co_await agent.parcels.read(level, 2s);

@@ -119,9 +119,9 @@ net::task<std::string> buggy_process::use_objects() {
         ledger_.is_busy ? replication::consistency_level::nodes(2) : replication::consistency_level::all;
     const replication::consistency_level durable = wanted.durable();
     const net::nanoseconds timeout = ledger_.is_busy ? 20ms : client_timeout;
-    auto found = co_await base.write_barrier(durable, timeout);
+    auto found = co_await base.write_barrier(replication::call_options(durable, timeout));
     if (found && !ledger_.is_busy) {
-        found = co_await base.read_barrier(wanted, timeout);
+        found = co_await base.read_barrier(replication::call_options(wanted, timeout));
     }
     co_return found ? "" : to_string(found);
 }
@@ -155,8 +155,9 @@ net::task<std::string> buggy_process::use_cache() {
 net::task<std::string> buggy_process::use_placement() {
     const std::string key = key_of(id_, loop_.random() % 4);
     const std::string element = std::to_string(++ledger_.last_value);
-    const auto done =
-        co_await space_.update(add_, key, element, replication::consistency_level::majority, client_timeout);
+    const auto done = co_await space_.update(
+        add_, key, element,
+        replication::call_options(replication::consistency_level::majority, client_timeout));
     // The reply of another holder may be a false acknowledgement.
     if (const auto* const here = space_.find_here<text_set>(key);
         done && here != nullptr && here->contains(element)) {

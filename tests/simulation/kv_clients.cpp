@@ -98,7 +98,8 @@ net::task<> kv_clients::read(kv map, std::size_t index, bool is_local) {
     const std::string key = kv_key('r', index);
     const auto level =
         is_local ? replication::consistency_level::local : replication::consistency_level::majority;
-    const auto got = co_await map.get(key, level, patience_with(map.group(), 500ms));
+    const auto got =
+        co_await map.read(key, replication::call_options(level, patience_with(map.group(), 500ms)));
     if (!got) {
         co_return;
     }
@@ -274,7 +275,7 @@ net::task<> kv_clients::watch(kv map) {
     for (;;) {
         co_await net::sleep_for(20ms);
         const auto listed =
-            co_await map.list(own->prefix, 100, std::nullopt, replication::consistency_level::local);
+            co_await map.list(own->prefix, std::nullopt, 100, replication::consistency_level::local);
         if (!listed) {
             continue;
         }

@@ -30,18 +30,20 @@ kv_ledger::kv::transaction kv_ledger::request::to_transaction() const {
     // The writes come first, which must make no difference.
     for (const write& each : writes) {
         if (!each.value) {
-            made.erase(each.key);
+            made.remove(each.key);
         } else if (each.lease != lease_id()) {
             made.put(each.key, *each.value, each.lease);
+        } else if (each.ttl) {
+            made.put(each.key, *each.value, replication::expiry::after(*each.ttl));
         } else {
-            made.put(each.key, *each.value, each.ttl);
+            made.put(each.key, *each.value);
         }
     }
     for (const auto& [key, revision] : conditions) {
         made.expect(key, revision);
     }
     for (const std::string& key : reads) {
-        made.get(key);
+        made.read(key);
     }
     return made;
 }

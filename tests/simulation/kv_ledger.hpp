@@ -40,7 +40,7 @@ public:
             std::string key;
             /// Nullopt erases the key.
             std::optional<std::string> value = {};
-            kv::time_to_live ttl = {};
+            std::optional<std::chrono::milliseconds> ttl = {};
             lease_id lease = {};
         };
 

@@ -175,7 +175,8 @@ private:
         const bool must_succeed = is_calm_ && cluster_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
         const std::int64_t amount = std::int64_t{1} << (2 * digit);
         const replication::result<replication::acknowledgements> result = co_await on->space.update(
-            on->increment, placed_key(key), amount, replication::consistency_level::majority, timeout);
+            on->increment, placed_key(key), amount,
+            replication::call_options(replication::consistency_level::majority, timeout));
         writes_[key][digit].outcome = result.outcome;
         writes_[key][digit].is_acknowledged = static_cast<bool>(result);
         acknowledged_ += result ? 1 : 0;
@@ -190,7 +191,7 @@ private:
     [[nodiscard]] net::task<> read(placed_service* on, std::size_t key, net::nanoseconds timeout) {
         const std::vector<placed_write> before = writes_[key];
         const auto result = co_await on->space.read<crdt::pn_counter>(
-            placed_key(key), replication::consistency_level::majority, timeout);
+            placed_key(key), replication::call_options(replication::consistency_level::majority, timeout));
         for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
             if (before[digit].is_acknowledged && digit_of(result.value.value(), digit) == 0) {
                 cluster_.blame("a majority read misses the acknowledged " + describe_write(key, digit));

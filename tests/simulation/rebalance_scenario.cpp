@@ -128,8 +128,8 @@ private:
 
     [[nodiscard]] net::task<> write(placed_service* on, std::string key) {
         const std::string value = value_for(key);
-        const replication::result<replication::acknowledgements> result =
-            co_await on->space.update(on->set, key, value, replication::consistency_level::majority, 2s);
+        const replication::result<replication::acknowledgements> result = co_await on->space.update(
+            on->set, key, value, replication::call_options(replication::consistency_level::majority, 2s));
         if (result) {
             acknowledged_.push_back(key);
         } else {

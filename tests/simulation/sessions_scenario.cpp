@@ -167,7 +167,8 @@ private:
             log.put(winner_entry, made.number, self.stamp());
         };
         net::task<replication::result<replication::acknowledgements>> pending = log_of(self, key).update(
-            add, is_majority && made.is_durable ? wanted.durable() : wanted, patience);
+            add,
+            replication::call_options(is_majority && made.is_durable ? wanted.durable() : wanted, patience));
         if (!is_applied) {
             const auto refused = co_await std::move(pending);
             throw std::system_error(refused.error, refused.reason);
@@ -183,7 +184,7 @@ private:
     net::task<> read_from_majority(replication::node& self, std::size_t key) {
         const std::vector<majority_write> earlier = on_majority_[key];
         const replication::result<replication::acknowledgements> fresh =
-            co_await self.read_barrier(consistency_level::majority, patience);
+            co_await self.read_barrier(replication::call_options(consistency_level::majority, patience));
         for (const majority_write& each : earlier) {
             const bool is_kept = each.is_durable || each.starts == starts_;
             if (fresh && is_kept && !log_of(self, key)->contains(each.number)) {

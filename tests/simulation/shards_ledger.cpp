@@ -131,19 +131,23 @@ net::task<bool> shards_ledger::add(client from, object& to, replication::consist
     replication::keyspace& space = from.machine->placed->space;
     const std::size_t index = to.items.size();
     item& added = to.items.emplace_back();
-    replication::request_options options;
+    std::optional<replication::expiry> ends;
     if (to.kind == object_kind::lease) {
-        options.lifetime = std::chrono::milliseconds(random_.between(100, 2'000));
+        ends = replication::expiry::after(std::chrono::milliseconds(random_.between(100, 2'000)));
         added.may_be_gone = added.must_expire = true;
     }
     const moment began = now();
     replication::result<replication::acknowledgements> result;
     if (to.is_counter()) {
         const std::int64_t amount = std::int64_t{1} << (2 * index);
-        result = co_await space.update(from.increment, to.key, amount, level, timeout);
+        result =
+            co_await space.update(from.increment, to.key, amount, replication::call_options(level, timeout));
     } else {
         const std::string element = std::to_string(index);
-        result = co_await space.update(from.add, to.key, element, level, timeout, options);
+        const replication::call_options options(level, timeout);
+        auto write = ends ? space.update(from.add, to.key, element, *ends, options)
+                          : space.update(from.add, to.key, element, options);
+        result = co_await std::move(write);
     }
     added.is_rejected = result.outcome == replication::outcome::rejected;
     if (result) {
@@ -168,7 +172,8 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
     replication::keyspace& space = from.machine->placed->space;
     // A renewal may be lost if only a node that is then removed has seen it.
     level = replication::consistency_level::majority.durable();
-    const replication::result<bool> renewed = co_await space.persist<element_set>(made.key, level, timeout);
+    const replication::result<bool> renewed =
+        co_await space.persist<element_set>(made.key, replication::call_options(level, timeout));
     // So it may if those nodes are excluded, or lose their disks.
     only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1 ||
                        from.machine->options.gc.pinned_bytes_max != 0;
@@ -183,7 +188,7 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     const bool takes_all = target.is_counter() || random_.below(3) == 0;
     const removal& made = removals_.emplace_back(removal{&target, takes_all});
     replication::keyspace& space = from.machine->placed->space;
-    const replication::request_options usual;
+    const replication::raw_options usual;
     const auto result = co_await replication::unstable::raw(space).call_raw(
         from.remove, replication::operation_kind::shrink, target.key, argument, level, timeout, usual);
     if (result) {
@@ -228,10 +233,12 @@ net::task<bool> shards_ledger::check_read(client from, const object& wanted, boo
                                is_majority ? now() : 0};
     replication::result<content> found;
     if (wanted.is_counter()) {
-        const auto counter = co_await space.read<replication::counter>(wanted.key, level, timeout);
+        const auto counter =
+            co_await space.read<replication::counter>(wanted.key, replication::call_options(level, timeout));
         found = {counter, content_of(counter.value)};
     } else {
-        const auto set = co_await space.read<element_set>(wanted.key, level, timeout);
+        const auto set =
+            co_await space.read<element_set>(wanted.key, replication::call_options(level, timeout));
         found = {set, content_of(set.value)};
     }
     from.machine->note(fmt::format("reads {} in shard {}: {}", wanted.key, space.shard_of(wanted.key),
@@ -248,8 +255,8 @@ net::task<bool> shards_ledger::list(client from) {
     const std::chrono::milliseconds timeout(500);
     const std::string prefix = "set:";
     const std::optional<std::string> start;
-    const auto page =
-        co_await from.machine->placed->space.list<element_set>(prefix, start, 100'000, level, timeout);
+    const auto page = co_await from.machine->placed->space.list<element_set>(
+        prefix, start, 100'000, replication::call_options(level, timeout));
     if (!page) {
         co_return false;
     }

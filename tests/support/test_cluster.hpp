@@ -6,7 +6,7 @@
 //   cluster.settle();
 //   cluster.partition({1});
 //   two->open<crdt::grow_counter>("hits").update([](auto hits) { hits.increment(); });
-//   BOOST_TEST(!cluster.await(two, two->write_barrier(consistency_level::all, 1s)).is_ok());
+//   BOOST_TEST(!cluster.await(two, two->write_barrier(call_options(consistency_level::all, 1s))).is_ok());
 //   cluster.heal();
 //   cluster.restart(one);
 //

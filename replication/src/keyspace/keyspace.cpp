@@ -83,7 +83,7 @@ void extend_token(causal_token& token, std::uint64_t part, const causal_token& s
 /// Completes a request, and has it carried out.
 [[nodiscard]] net::task<result<operation_reply>>
 run_request(detail::keyspace_machine& space, detail::request_client& client, codec::keyspace_request request,
-            consistency_level wanted, net::nanoseconds timeout, request_options extras) {
+            consistency_level wanted, net::nanoseconds timeout, raw_options extras) {
     if (request.is_read() && wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -146,7 +146,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
 
 /// Throws errc::invalid_options if `limit` is 0.
 [[nodiscard]] detail::shard_range shards_to_list(const keyspace_options& space, std::string_view prefix,
-                                                 std::size_t limit, const request_options& extras) {
+                                                 std::size_t limit, const raw_options& extras) {
     if (limit == 0) {
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
@@ -226,7 +226,7 @@ const raw_keyspace& raw_keyspace::of(const keyspace& space) noexcept {
 net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, operation_kind kind,
                                                           std::string key, keyspace::bytes argument,
                                                           consistency_level wanted, net::nanoseconds timeout,
-                                                          request_options extras) {
+                                                          raw_options extras) {
     const codec::keyspace_action action = kind == operation_kind::update   ? codec::keyspace_action::operate
                                           : kind == operation_kind::shrink ? codec::keyspace_action::shrink
                                                                            : codec::keyspace_action::query;
@@ -243,29 +243,44 @@ raw_keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
 
 net::task<result<acknowledgements>> raw_keyspace::remove_raw(const object_type& type, std::string key,
                                                              consistency_level wanted,
-                                                             net::nanoseconds timeout,
-                                                             request_options extras) {
+                                                             net::nanoseconds timeout, raw_options extras) {
     codec::keyspace_request request{.action = codec::keyspace_action::remove,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
     return acknowledgements_of(run_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
+net::task<result<operation_reply>> keyspace::operate(std::uint64_t id, node_id preferred, operation_kind kind,
+                                                     std::string key, bytes argument,
+                                                     std::optional<expiry> ends,
+                                                     const call_options& options) {
+    static_assert(expiry::unlimited.count() == codec::keyspace_request::lifetime_us_max);
+    raw_options extras{.token = options.token, .preferred = preferred};
+    if (ends) {
+        extras.lifetime = ends->lifetime();
+        extras.keeps_deadline = ends->keeps_deadline();
+    }
+    return call_raw(id, kind, std::move(key), std::move(argument), detail::level_or_local(options),
+                    options.timeout, extras);
+}
+
 net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
-                                                  std::uint64_t cluster_time, consistency_level wanted,
-                                                  net::nanoseconds timeout, request_options extras) {
+                                                  std::uint64_t cluster_time,
+                                                  std::optional<std::chrono::microseconds> lifetime,
+                                                  const call_options& options) {
     codec::keyspace_request request{.action = codec::keyspace_action::expire,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key),
                                     .argument = crdt::encode(cluster_time)};
-    return existence_after(run_request(space_, client_, std::move(request), wanted, timeout, extras));
+    return existence_after(run_request(space_, client_, std::move(request), detail::level_or_local(options),
+                                       options.timeout, {.token = options.token, .lifetime = lifetime}));
 }
 
 // --- Reads.
 
 net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& type, std::string key,
                                                           consistency_level wanted, net::nanoseconds timeout,
-                                                          request_options extras) {
+                                                          raw_options extras) {
     codec::keyspace_request request{.action = codec::keyspace_action::read,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
@@ -279,7 +294,7 @@ net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& typ
 
 net::task<result<std::optional<std::uint64_t>>>
 keyspace::read_deadline(const object_type& type, std::string key, consistency_level wanted,
-                        net::nanoseconds timeout, request_options extras) {
+                        net::nanoseconds timeout, raw_options extras) {
     codec::keyspace_request request{.action = codec::keyspace_action::deadline,
                                     .target = shared_.common_version(type),
                                     .key = std::move(key)};
@@ -294,7 +309,7 @@ keyspace::read_deadline(const object_type& type, std::string key, consistency_le
 net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std::string prefix,
                                                    std::optional<std::string> after, std::size_t limit,
                                                    consistency_level wanted, net::nanoseconds timeout,
-                                                   request_options extras) {
+                                                   raw_options extras) {
     constexpr std::size_t keys_per_turn = 4096;
     net::turn_budget budget(*shared_.node.loop, keys_per_turn);
     detail::page_merger merger(shards_to_list(space_.options(), prefix, limit, extras), after, limit);
@@ -337,14 +352,14 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
 
 // --- Barriers.
 
-net::task<result<shard_list>> keyspace::read_barrier(shard_list shards, consistency_level wanted,
-                                                     net::nanoseconds timeout, causal_token* token) {
-    return run_barrier(this, &space_, operation_kind::query, std::move(shards), wanted, timeout, token);
+net::task<result<shard_list>> keyspace::read_barrier(shard_list shards, const call_options& options) {
+    return run_barrier(this, &space_, operation_kind::query, std::move(shards),
+                       detail::required_level(options, "a read barrier"), options.timeout, options.token);
 }
 
-net::task<result<shard_list>> keyspace::write_barrier(shard_list shards, consistency_level wanted,
-                                                      net::nanoseconds timeout, causal_token* token) {
-    return run_barrier(this, &space_, operation_kind::shrink, std::move(shards), wanted, timeout, token);
+net::task<result<shard_list>> keyspace::write_barrier(shard_list shards, const call_options& options) {
+    return run_barrier(this, &space_, operation_kind::shrink, std::move(shards),
+                       detail::required_level(options, "a write barrier"), options.timeout, options.token);
 }
 
 // --- Events.
@@ -362,11 +377,13 @@ const object_store& raw_keyspace::followed_objects() {
     return watches_.objects();
 }
 
-net::task<result<>> keyspace::until_served(std::string key, bool is_prefix, net::nanoseconds timeout) {
+net::task<result<>> keyspace::until_served(std::string key, bool is_prefix, call_options options) {
+    const net::nanoseconds timeout = detail::only_timeout(options, "awaiting a replica");
     space_.expect_node();
     const net::nanoseconds pause = std::chrono::milliseconds(10);
     const net::monotonic_time late = net::later(shared_.node.loop->now(), timeout);
-    for (detail::shard_range rest = detail::shards_of(options(), key, is_prefix); rest.first < rest.end;) {
+    for (detail::shard_range rest = detail::shards_of(space_.options(), key, is_prefix);
+         rest.first < rest.end;) {
         if (client_.choose(space_, rest.first, 0)) {
             ++rest.first;
         } else if (late <= shared_.node.loop->now()) {

@@ -57,7 +57,7 @@ net::task<result<>> keyspace_clients::write(codec::client_write message, consist
     const std::string key = std::exchange(message.key, std::string());
     keyspace::bytes argument = codec::encode(message, node.shard.delta.frames);
     causal_token token;
-    const request_options extras{.token = is_followed ? &token : nullptr};
+    const raw_options extras{.token = is_followed ? &token : nullptr};
     // The operation itself refuses to add data while the memory is full.
     const auto written = co_await raw_keyspace::of(space_).call_raw(
         found->second.operation, operation_kind::shrink, key, std::move(argument), wanted, timeout, extras);

@@ -76,7 +76,7 @@ const object_type& requested_type(const service_state& shared, std::uint64_t id)
 
 std::optional<codec::keyspace_reply> check_routing(const keyspace_options& space,
                                                    const codec::keyspace_request& request) {
-    // An operation without a key may name any shard: see request_options::shard.
+    // An operation without a key may name any shard: see raw_options::shard.
     const std::string_view key =
         request.action != codec::keyspace_action::watch ? request.key : std::string_view();
     const bool is_prefix = key.empty() || request.action == codec::keyspace_action::list;

@@ -3,6 +3,8 @@
 #include <phoenix/codec/detail/compressor.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/type_registry.hpp>
@@ -19,6 +21,15 @@
 #include <utility>
 
 namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] consistency_level node_barrier_level(const call_options& options, std::string_view call) {
+    detail::expect_no_token(options, call);
+    return detail::required_level(options, call);
+}
+
+} // namespace
 
 namespace detail {
 
@@ -48,17 +59,16 @@ handshake_options handshake_of(const node_options& options, const type_registry&
 }
 
 net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_t type, bool has_own_delta,
-                                                       const consistency_level& wanted,
-                                                       net::nanoseconds timeout) {
+                                                       const call_options& options) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
     write_tracker& writes = owner->impl_->data().writes();
     if (has_own_delta) {
-        return writes.acknowledge_writes(type, wanted, timeout);
+        return writes.acknowledge_writes(type, level_or_local(options), options.timeout);
     }
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     write_mark mark = owner->mark();
     mark.type = type;
-    return writes.write_barrier(mark, wanted, timeout);
+    return writes.write_barrier(mark, level_or_local(options), options.timeout);
 }
 
 void close_batch(node* owner) {
@@ -172,12 +182,24 @@ std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
 }
 
-net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
-                                    std::optional<std::string> after, std::size_t limit) const {
+net::task<result<key_page>> node::list_keys(const object_type* type, std::string prefix,
+                                            std::optional<std::string> after, std::size_t limit,
+                                            call_options options) {
     if (limit == 0) {
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
-    co_await impl_->until_directory_read();
+    detail::expect_no_token(options, "listing objects");
+    const auto read = co_await net::as_result(net::with_deadline(impl_->until_directory_read(), options.timeout));
+    if (read.error() == net::errc::timed_out) {
+        co_return result<>::rejected(errc::not_ready, "this node has not read its directory yet");
+    }
+    read.value();
+    if (!detail::level_or_local(options).is_local()) {
+        const result<> fresh = co_await read_barrier(options);
+        if (!fresh) {
+            co_return fresh;
+        }
+    }
     constexpr std::size_t steps_per_turn = 4096;
     key_listing listing(*type, std::move(prefix), std::move(after), limit);
     std::optional<key_listing::page> found;
@@ -191,10 +213,10 @@ net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
     if (found->second) {
         page.next = page.keys.back();
     }
-    co_return page;
+    co_return result<key_page>::ok(std::move(page));
 }
 
-subscription node::on_change(change_callback callback, change_source source) {
+subscription node::on_any_change(change_callback callback, change_source source) {
     return changes_.subscribe(std::move(callback), source == change_source::any);
 }
 
@@ -207,19 +229,18 @@ write_mark node::mark() {
     return impl_->data().mark();
 }
 
-net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
-                                                             net::nanoseconds timeout) {
-    return impl_->data().writes().until_acknowledged(mark, wanted, timeout);
+net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const call_options& options) {
+    const consistency_level wanted = node_barrier_level(options, "awaiting acknowledgements");
+    return impl_->data().writes().until_acknowledged(mark, wanted, options.timeout);
 }
 
-net::task<result<acknowledgements>> node::write_barrier(const consistency_level& wanted,
-                                                        net::nanoseconds timeout) {
-    return impl_->data().writes().write_barrier(mark(), wanted, timeout);
+net::task<result<acknowledgements>> node::write_barrier(const call_options& options) {
+    const consistency_level wanted = node_barrier_level(options, "a write barrier");
+    return impl_->data().writes().write_barrier(mark(), wanted, options.timeout);
 }
 
-net::task<result<acknowledgements>> node::read_barrier(const consistency_level& wanted,
-                                                       net::nanoseconds timeout) {
-    return impl_->data().reads().read_barrier(wanted, timeout);
+net::task<result<acknowledgements>> node::read_barrier(const call_options& options) {
+    return impl_->data().reads().read_barrier(node_barrier_level(options, "a read barrier"), options.timeout);
 }
 
 causal_token node::token() {
@@ -230,8 +251,8 @@ bool node::has_reached(const causal_token& token) const {
     return impl_->data().tokens().has_reached(token);
 }
 
-net::task<result<>> node::reach(const causal_token& token, net::nanoseconds timeout) {
-    return impl_->data().tokens().reach(token, timeout);
+net::task<result<>> node::reach(const causal_token& token, const call_options& options) {
+    return impl_->data().tokens().reach(token, detail::only_timeout(options, "reaching a token"));
 }
 
 net::task<result<>> node::until_durable() {

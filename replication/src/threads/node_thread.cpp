@@ -49,25 +49,27 @@ subscription node_thread::subscribe(const std::function<subscription(node&)>& st
     return host_->subscribe(start);
 }
 
-result<> node_thread::flush(net::nanoseconds timeout) {
-    return host_->flush(timeout);
+result<> node_thread::flush(const call_options& options) {
+    return host_->flush(detail::only_timeout(options, "flushing"));
 }
 
 basic_view<pinned<std::string>> node_thread::view_of(const raft::kv& store, std::string key,
-                                                     net::nanoseconds timeout) {
-    return basic_view<pinned<std::string>>(open_kv_view(store, std::move(key), false, timeout));
+                                                     const call_options& options) {
+    return basic_view<pinned<std::string>>(open_kv_view(store, std::move(key), false, options));
 }
 
 table_view<std::string> node_thread::view_of_prefix(const raft::kv& store, std::string prefix,
-                                                    net::nanoseconds timeout) {
-    return table_view<std::string>(open_kv_view(store, std::move(prefix), true, timeout));
+                                                    const call_options& options) {
+    return table_view<std::string>(open_kv_view(store, std::move(prefix), true, options));
 }
 
-std::shared_ptr<const detail::view_state>
-node_thread::open_kv_view(const raft::kv& store, std::string key, bool is_prefix, net::nanoseconds timeout) {
+std::shared_ptr<const detail::view_state> node_thread::open_kv_view(const raft::kv& store, std::string key,
+                                                                    bool is_prefix,
+                                                                    const call_options& options) {
     host_->expect_other_thread("opening a view");
+    const call_options local(consistency_level::local, detail::only_timeout(options, "opening a view"));
     // The subscription would wait without a limit.
-    call([&](node&) { return store.get(key, consistency_level::local, timeout); }).get().throw_if_failed();
+    call([&](node&) { return store.read(key, local); }).get().throw_if_failed();
     return open_view([store, key = std::move(key), is_prefix](node&, change_feed&, detail::view_sink& sink) {
         const auto show = [&sink](std::span<const raft::kv::event> events) {
             detail::put_values<std::string>(sink, [events](auto put) {

@@ -106,12 +106,14 @@
 #include <phoenix/replication/agents/field.hpp>
 #include <phoenix/replication/agents/policy.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/daemon.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/expiry.hpp>
 #include <phoenix/replication/flags.hpp>
 #include <phoenix/replication/flatbuffer.hpp>
 #include <phoenix/replication/health.hpp>
@@ -240,7 +242,7 @@ net::task<> use_objects(node& node) {
     std::cout << guests->contains("ann") << office->get_or({}).city << *order << bid->cents << '\n';
     orders.remove();
 
-    const key_page page = co_await node.list<names>("g");
+    const key_page page = co_await or_throw(node.list<names>("g"));
     std::cout << page.keys.size() << " lists\n";
 }
 
@@ -249,11 +251,11 @@ net::task<> use_levels(node& node) {
     const auto increment = [](auto count) {
         count.increment();
     };
-    const auto written = co_await hits.update(increment, consistency_level::majority.durable(), 5s);
+    const auto written = co_await hits.update(increment, consistency_level::majority.durable());
     if (written.outcome == outcome::rejected && written.error == error_kind::try_later) {
         std::cout << written.reason << '\n';
     }
-    co_await or_throw(node.read_barrier(consistency_level::all, 5s));
+    co_await or_throw(node.read_barrier(consistency_level::all));
     co_await or_throw(node.until_durable());
 
     const causal_token token = causal_token::parse(node.token().to_string());
@@ -271,12 +273,12 @@ net::task<> use_raft(node& node, raft::group tickets) {
     co_await or_throw(settings.with_lock("kettle", "ann", 10s, boil));
 
     raft::kv::transaction launch;
-    launch.expect("route", raft::kv::absent).put("route", "10.0.0.7").erase("beta");
+    launch.expect("route", raft::kv::absent).put("route", "10.0.0.7").remove("beta");
     result<raft::kv::receipt> done = co_await settings.commit(launch);
     if (done.outcome == outcome::unknown) {
         done = co_await settings.resolve(done.value.id);
     }
-    const auto route = co_await settings.get("route");
+    const auto route = co_await settings.read("route");
     std::cout << (done.error == errc::conflict) << route.value_or_throw().found.has_value() << '\n';
 
     const std::uint32_t seats = 10;
@@ -288,11 +290,10 @@ net::task<> use_raft(node& node, raft::group tickets) {
 net::task<> use_keyspace(keyspace& carts, keyspace_operation<names, std::string> add) {
     const consistency_level majority = consistency_level::majority;
     causal_token token;
-    request_options session{.lifetime = 1h};
-    session.token = &token;
-    const auto added = co_await carts.update(add, "cart:17", "tea", majority, 5s, session);
+    const call_options session(majority, 5s, &token);
+    const auto added = co_await carts.update(add, "cart:17", "tea", expiry::after(1h), session);
     added.throw_if_failed();
-    const result<names> found = co_await carts.read<names>("cart:17", majority, 5s, session);
+    const result<names> found = co_await carts.read<names>("cart:17", session);
     std::cout << found.value_or_throw().size() << " in the cart\n";
 }
 

@@ -5,6 +5,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node_thread.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include <map>
 
@@ -155,4 +156,11 @@ void wrong_reads(const view<map<std::string, int>>& stock, const view<value<int>
     const auto first = numbers->begin();
     // says: call_read_for_other_members
     const auto last = groups->get("odd").end();
+}
+
+// --- A duration that could mean two things.
+
+void wrong_writes(raft::kv& settings) {
+    // says: write expiry::after(time) for a TTL, or call_options(time) for a timeout
+    auto writing = settings.put("color", "red", std::chrono::seconds(2));
 }

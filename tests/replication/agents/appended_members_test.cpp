@@ -237,17 +237,22 @@ BOOST_AUTO_TEST_CASE(a_keyspace_finds_a_replica_that_knows_the_members_or_reject
     for (char letter = 'a'; letter <= 'p'; ++letter) {
         const std::string key(1, letter);
         const auto stored = [&] {
-            return lab.value_of(3, wide->space.read<wide_lists::list>(key, all, 1s)).get()->front();
+            return lab.value_of(3, wide->space.read<wide_lists::list>(key, call_options(all, 1s)))
+                .get()
+                ->front();
         };
-        BOOST_TEST_REQUIRE(lab.await(3, wide->space.update(wide->assign, key, {true}, all, 1s)).is_ok());
+        BOOST_TEST_REQUIRE(
+            lab.await(3, wide->space.update(wide->assign, key, {true}, call_options(all, 1s))).is_ok());
         BOOST_TEST((stored() == wider::feature{true}));
         const bool is_on_new_node = wide->space.find_here<wide_lists::list>(key) != nullptr;
         ++keys[is_on_new_node];
-        const auto set =
-            lab.await(3, wide->space.update(wide->assign, key, {true, 20}, all, 1s, {.preferred = 1}));
+        const auto set = lab.await(
+            3, wide->space.update(wide->assign.preferring(1), key, {true, 20}, call_options(all, 1s)));
         if (is_on_new_node) {
             BOOST_TEST(set.is_ok());
-            BOOST_TEST(lab.await(1, old.at(1).space.update(old.at(1).toggle, key, true, all, 1s)).is_ok());
+            BOOST_TEST(
+                lab.await(1, old.at(1).space.update(old.at(1).toggle, key, true, call_options(all, 1s)))
+                    .is_ok());
             BOOST_TEST((stored() == wider::feature{false, 20}));
         } else {
             BOOST_TEST(says(to_string(set), {"rejected", "until all nodes are upgraded"}));

@@ -56,7 +56,7 @@ struct counter_lab : testing::state_lab<worker> {
         if (where == home::agent) {
             apply(id, fields[id]->update([amount](auto count) { count.increment(amount); }));
         } else {
-            await(id, spaces[id]->update(adders.at(id), "tea", amount, consistency_level::local, 5s))
+            await(id, spaces[id]->update(adders.at(id), "tea", amount, consistency_level::local))
                 .throw_if_failed();
         }
     }

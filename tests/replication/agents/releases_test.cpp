@@ -96,7 +96,7 @@ struct keyspace_lab : release_lab {
                     });
                 write[id] = [this, id, set](const std::string& key, int percent) {
                     return to_string(
-                        await(id, spaces[id]->update(set, key, percent, consistency_level::all, 5s)));
+                        await(id, spaces[id]->update(set, key, percent, consistency_level::all)));
                 };
             };
             deploy({id}, next);
@@ -106,7 +106,7 @@ struct keyspace_lab : release_lab {
 
     template <class Feature>
     [[nodiscard]] bool has(node_id id, const std::string& key, const Feature& expected) {
-        const auto found = value_of(id, spaces[id]->read<features<Feature>>(key, consistency_level::all, 5s));
+        const auto found = value_of(id, spaces[id]->read<features<Feature>>(key, consistency_level::all));
         return found.find("dark") != nullptr && *found.find("dark") == expected;
     }
 

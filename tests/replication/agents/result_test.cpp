@@ -65,8 +65,8 @@ BOOST_AUTO_TEST_CASE(value_or_throw_throws_the_error_of_a_failure) {
 BOOST_FIXTURE_TEST_CASE(a_write_that_misses_its_level_is_unconfirmed_and_stays, result_lab) {
     isolate_first();
     auto hits = node(1).open<crdt::pn_counter>("hits");
-    BOOST_TEST(
-        ends(hits.update(count_up, consistency_level::all, 10ms), outcome::unconfirmed, errc::level_not_met));
+    BOOST_TEST(ends(hits.update(count_up, call_options(consistency_level::all, 10ms)), outcome::unconfirmed,
+                    errc::level_not_met));
     BOOST_TEST(
         ends(fields.shared.set(1, consistency_level::all, 10ms), outcome::unconfirmed, errc::level_not_met));
     BOOST_TEST(hits.read().value() == 1);
@@ -77,8 +77,8 @@ BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_
     BOOST_TEST(ends(fields.shared.read(1us), outcome::rejected, errc::not_ready));
     BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::unavailable));
     isolate_first();
-    BOOST_TEST(
-        ends(node(1).read_barrier(consistency_level::all, 10ms), outcome::rejected, errc::level_not_met));
+    BOOST_TEST(ends(node(1).read_barrier(call_options(consistency_level::all, 10ms)), outcome::rejected,
+                    errc::level_not_met));
     BOOST_TEST(
         ends(fields.shared.read(consistency_level::all, 10ms), outcome::rejected, errc::level_not_met));
     BOOST_TEST(ends(fields.agreed.read(10ms), outcome::rejected, errc::unavailable));
@@ -113,7 +113,7 @@ BOOST_AUTO_TEST_CASE(consensus_fields_on_a_disk_need_the_directory_of_the_node) 
 BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) {
     propagate();
     auto oversized = node(1).open<crdt::pn_counter>(std::string(2'000'000, 'k'));
-    BOOST_TEST(ends(oversized.update(count_up, consistency_level::all, 1s), outcome::rejected,
+    BOOST_TEST(ends(oversized.update(count_up, call_options(consistency_level::all, 1s)), outcome::rejected,
                     errc::limit_exceeded));
     BOOST_TEST(oversized->value() == 0);
     BOOST_TEST(ends(fields.own.set(1, consistency_level::all), outcome::rejected, errc::invalid_options));

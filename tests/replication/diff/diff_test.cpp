@@ -123,7 +123,7 @@ event_copy watch_type(node& at, const std::function<void(change_kind)>& count) {
             throw std::logic_error("expected an event that leads to the value of " + default_name<T>());
         }
     };
-    return {at.on_change<T>("", apply), [copies, &at](const std::string& key) {
+    return {at.on_change_prefix<T>("", apply), [copies, &at](const std::string& key) {
                 return copies->at(key == "a" ? 0 : 1).equals(*at.open<T>(key));
             }};
 }

@@ -69,7 +69,7 @@ public:
         };
         result<> status = co_await reach(token);
         if (status) {
-            status = co_await node_.open<words>(key).update(change, level, request_timeout);
+            status = co_await node_.open<words>(key).update(change, call_options(level, request_timeout));
             extend(token);
         }
         co_return status;
@@ -78,7 +78,7 @@ public:
     net::task<result<words>> read(std::string key, consistency_level level, causal_token* token) override {
         result<> status = co_await reach(token);
         if (status) {
-            status = co_await node_.read_barrier(level, request_timeout);
+            status = co_await node_.read_barrier(call_options(level, request_timeout));
             extend(token);
         }
         co_return result<words>(status, *node_.open<words>(key));
@@ -100,8 +100,7 @@ public:
 
     net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
                                      std::size_t limit) override {
-        key_page page = co_await node_.list<words>(prefix, after, limit);
-        co_return result<key_page>::ok(std::move(page));
+        return node_.list<words>(prefix, after, limit);
     }
 
     subscription on_change(std::string key, event_handler handler) override {
@@ -110,7 +109,7 @@ public:
 
     subscription on_prefix(std::string prefix, event_handler handler,
                            std::function<void()> on_loaded) override {
-        return node_.on_change<words>(prefix, std::move(handler), std::move(on_loaded));
+        return node_.on_change_prefix<words>(prefix, std::move(handler), std::move(on_loaded));
     }
 
     void accept_clients(client_check check) override {
@@ -149,32 +148,32 @@ public:
 
     net::task<result<>> add(std::string key, std::string word, consistency_level level,
                             causal_token* token) override {
-        const request_options extras{.token = token};
-        const result<> status = co_await space.update(add_word, key, word, level, request_timeout, extras);
+        const result<> status =
+            co_await space.update(add_word, key, word, call_options(level, request_timeout, token));
         co_return status;
     }
 
     net::task<result<words>> read(std::string key, consistency_level level, causal_token* token) override {
-        return space.read<words>(key, level, request_timeout, {.token = token});
+        return space.read<words>(key, call_options(level, request_timeout, token));
     }
 
     net::task<result<>> remove(std::string key) override {
-        const result<> status = co_await space.remove<words>(key, consistency_level::local, request_timeout);
+        const result<> status = co_await space.remove<words>(key, request_timeout);
         co_return status;
     }
 
     net::task<result<bool>> expire_after(std::string key, std::optional<std::chrono::seconds> time) override {
-        return time ? space.expire_after<words>(key, *time, consistency_level::local, request_timeout)
-                    : space.persist<words>(key, consistency_level::local, request_timeout);
+        return time ? space.expire_after<words>(key, *time, request_timeout)
+                    : space.persist<words>(key, request_timeout);
     }
 
     net::task<result<std::optional<std::uint64_t>>> deadline(std::string key) override {
-        return space.deadline<words>(key, consistency_level::local, request_timeout);
+        return space.deadline<words>(key, request_timeout);
     }
 
     net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
                                      std::size_t limit) override {
-        return space.list<words>(prefix, after, limit, consistency_level::local, request_timeout);
+        return space.list<words>(prefix, after, limit, request_timeout);
     }
 
     subscription on_change(std::string key, event_handler handler) override {

@@ -28,7 +28,7 @@ struct held_answers {
 
 net::task<> write_held_key(placed_counters* through, std::string key, int* written) {
     const consistency_level level = consistency_level::majority.durable();
-    const auto done = co_await through->space.update(through->increment, key, 1, level, 2s);
+    const auto done = co_await through->space.update(through->increment, key, 1, call_options(level, 2s));
     *written += done ? 1 : 0;
 }
 
@@ -36,14 +36,14 @@ net::task<> write_after_turns(placed_counters* through, int turns, int* written)
     for (; turns > 0; --turns) {
         co_await net::next_turn();
     }
-    const auto done =
-        co_await through->space.update(through->increment, "key", 1, consistency_level::all, 1min);
+    const auto done = co_await through->space.update(through->increment, "key", 1,
+                                                     call_options(consistency_level::all, 1min));
     *written += done ? 1 : 0;
 }
 
 net::task<> read_held_key(placed_counters* through, std::string key, consistency_level level,
                           held_answers* to) {
-    const auto read = co_await through->space.read<crdt::folding_counter>(key, level, 2s);
+    const auto read = co_await through->space.read<crdt::folding_counter>(key, call_options(level, 2s));
     ++(!read ? to->failed : read.value.value() != 0 ? to->found : to->missing);
     to->error = read ? to->error : read.reason;
 }

@@ -93,13 +93,13 @@ public:
 
     result<acknowledgements> increment(node_id id, const std::string& key,
                                        consistency_level wanted = consistency_level::majority) {
-        return await(id, (*this)[id].space.update((*this)[id].increment, key, 1, wanted, 1s));
+        return await(id, (*this)[id].space.update((*this)[id].increment, key, 1, call_options(wanted, 1s)));
     }
 
     /// Returns -1 if the read fails.
     [[nodiscard]] std::int64_t read(node_id id, const std::string& key,
                                     consistency_level wanted = consistency_level::majority) {
-        const auto found = await(id, (*this)[id].space.read<hit_counter>(key, wanted, 1s));
+        const auto found = await(id, (*this)[id].space.read<hit_counter>(key, call_options(wanted, 1s)));
         return found ? static_cast<std::int64_t>(found.value.value()) : -1;
     }
 
@@ -299,22 +299,19 @@ BOOST_AUTO_TEST_CASE(keyspaces_with_different_factors_share_a_node) {
         single[id] = &here[id].service.add_keyspace({"single", 4, 1});
     }
     here.settle_shards();
-    BOOST_TEST(static_cast<bool>(
-        here.await(1, single[1]->update(here[1].add, "key", "tea", consistency_level::all, 1s))));
-    BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.update(here[1].add, "key", "rum", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        1, single[1]->update(here[1].add, "key", "tea", call_options(consistency_level::all, 1s)))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        1, here[1].space.update(here[1].add, "key", "rum", call_options(consistency_level::all, 1s)))));
     BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
     for (const auto& [id, space] : single) {
-        const auto found =
-            here.await(node_id(id), space->read<word_set>("key", consistency_level::local, 1s));
+        const auto found = here.await(node_id(id), space->read<word_set>("key", 1s));
         BOOST_TEST((found && found.value.contains("tea") && !found.value.contains("rum")));
     }
 
-    BOOST_TEST(
-        static_cast<bool>(here.await(2, single[2]->remove<word_set>("key", consistency_level::all, 1s))));
-    BOOST_TEST(here.await(3, single[3]->read<word_set>("key", consistency_level::local, 1s))
-                   .value_or_throw()
-                   .empty());
+    BOOST_TEST(static_cast<bool>(
+        here.await(2, single[2]->remove<word_set>("key", call_options(consistency_level::all, 1s)))));
+    BOOST_TEST(here.await(3, single[3]->read<word_set>("key", 1s)).value_or_throw().empty());
     BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
 }
 
@@ -338,18 +335,18 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     const auto erase = here[2].space.define<word_set, std::string>(
         "erase", [](auto set, const std::string& word) { set.remove(word); });
     here.settle_shards();
-    BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.update(here[1].add, "key", "tea", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        1, here[1].space.update(here[1].add, "key", "tea", call_options(consistency_level::all, 1s)))));
     here.world.isolate(here.machine(3));
     BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
+        here.await(1, here[1].space.remove<word_set>("key", call_options(consistency_level::majority, 1s)))));
     keyspace& space = here[2].space;
-    BOOST_TEST(here.await(2, space.remove<word_set>("key", consistency_level::all, 1s)).value.missing ==
-               ids{3});
-    BOOST_TEST(here.await(2, space.update(erase, "key", "tea", consistency_level::all, 1s)).value.missing ==
-               ids{3});
-    BOOST_TEST(
-        static_cast<bool>(here.await(2, space.update(erase, "key", "tea", consistency_level::majority, 1s))));
+    BOOST_TEST(here.await(2, space.remove<word_set>("key", call_options(consistency_level::all, 1s)))
+                   .value.missing == ids{3});
+    BOOST_TEST(here.await(2, space.update(erase, "key", "tea", call_options(consistency_level::all, 1s)))
+                   .value.missing == ids{3});
+    BOOST_TEST(static_cast<bool>(
+        here.await(2, space.update(erase, "key", "tea", call_options(consistency_level::majority, 1s)))));
 }
 
 BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
@@ -360,13 +357,13 @@ BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_
             set.add(word);
         });
     here.settle_shards();
-    BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.update(here[1].add, "key", "tea", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        1, here[1].space.update(here[1].add, "key", "tea", call_options(consistency_level::all, 1s)))));
     here.world.clog(here.machine(1), here.machine(3));
     BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
-    BOOST_TEST(static_cast<bool>(
-        here.await(2, here[2].space.update(replace, "key", "rum", consistency_level::all, 1s))));
+        here.await(1, here[1].space.remove<word_set>("key", call_options(consistency_level::majority, 1s)))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        2, here[2].space.update(replace, "key", "rum", call_options(consistency_level::all, 1s)))));
     BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
 }
 
@@ -375,7 +372,7 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
     here.settle_shards();
     here.world.isolate(here.machine(2));
     net::task<result<acknowledgements>> write =
-        here[1].space.update(here[1].increment, "hits", 1, consistency_level::all, 1h);
+        here[1].space.update(here[1].increment, "hits", 1, call_options(consistency_level::all, 1h));
     BOOST_CHECK_THROW((void)here.await(1, cancel_after(std::move(write), 100ms)), std::system_error);
     const protocol& service = here[1].service;
     BOOST_TEST(!service.delays_stop());
@@ -391,10 +388,8 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_shard) {
             return brittle_flag();
         });
     here.settle_shards();
-    BOOST_TEST(static_cast<bool>(
-        here.await(1, here[1].space.update(set, "flag", true, consistency_level::local, 1s))));
-    BOOST_TEST(here.await(1, here[1].space.read<brittle_flag>("flag", consistency_level::local, 1s)).reason ==
-               "the flag is broken");
+    BOOST_TEST(static_cast<bool>(here.await(1, here[1].space.update(set, "flag", true, 1s))));
+    BOOST_TEST(here.await(1, here[1].space.read<brittle_flag>("flag", 1s)).reason == "the flag is broken");
     BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
 }
 
@@ -420,12 +415,12 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
     const node_id asking = node_id(3 - here.replicas("w", {1, 2}).front());
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
-    BOOST_TEST(static_cast<bool>(
-        here.await(asking, space.update(here[asking].add, "w", large, consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.await(
+        asking, space.update(here[asking].add, "w", large, call_options(consistency_level::all, 1s)))));
     // The replies to these reads exceed the windows of all channels and of the node's own objects.
     here.world.clog(here.machine(node_id(3 - asking)), here.machine(asking));
     for (int reads = 0; reads < 40; ++reads) {
-        BOOST_TEST(!here.await(asking, space.read<word_set>("w", consistency_level::local, 10ms)));
+        BOOST_TEST(!here.await(asking, space.read<word_set>("w", 10ms)));
     }
     here.world.unclog(here.machine(node_id(3 - asking)), here.machine(asking));
     here.world.run_for(2s);
@@ -465,8 +460,8 @@ BOOST_AUTO_TEST_CASE(a_moving_shard_is_sent_once_and_the_former_holder_frees_it)
     const std::string large(100'000, 'x');
     for (const node_id id : {1, 2, 3}) {
         const std::string word = large + std::to_string(id);
-        BOOST_TEST(static_cast<bool>(
-            here.await(id, here[id].space.update(here[id].add, "w", word, consistency_level::all, 1s))));
+        BOOST_TEST(static_cast<bool>(here.await(
+            id, here[id].space.update(here[id].add, "w", word, call_options(consistency_level::all, 1s)))));
     }
     here.fill();
     here.add_member();
@@ -575,8 +570,8 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_shard_over) {
         "add number", [](auto set, std::uint64_t number) { set.add(number); });
     here.settle_shards();
     const std::string key = here.key_held_by({2}, {1, 2});
-    BOOST_TEST(
-        static_cast<bool>(here.await(1, here[1].space.update(add, key, 7U, consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.await(1, here[1].space.update(add, key, 7U, call_options(consistency_level::all, 1s)))));
     here.add_member();
     here.world.run_for(10s);
     BOOST_TEST(here.at(2).has_said("cannot hold the shard"));
@@ -653,8 +648,7 @@ BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
     here.world.clog(here.machine(2), here.machine(1));
     const std::string large(900'000, 'x');
     for (const char* const key : {"a", "b", "c"}) {
-        BOOST_TEST(static_cast<bool>(
-            here.await(1, here[1].space.update(here[1].add, key, large, consistency_level::local, 1s))));
+        BOOST_TEST(static_cast<bool>(here.await(1, here[1].space.update(here[1].add, key, large, 1s))));
     }
     here.world.after(500ms, [&] { here.world.unclog(here.machine(2), here.machine(1)); });
     here.world.stop(here.machine(1));
@@ -693,8 +687,9 @@ BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
     here.at(3).options.tuning.repair.scrub_interval = 20s;
     here.settle_shards();
     here.fill();
-    BOOST_TEST(
-        here.await(1, here[1].space.update(here[1].add, "set", "tea", consistency_level::all, 1s)).is_ok());
+    BOOST_TEST(here.await(1, here[1].space.update(here[1].add, "set", "tea",
+                                                  call_options(consistency_level::all, 1s)))
+                   .is_ok());
     here.expect_silence(10min);
     BOOST_TEST(here.at(1)->status().keyspaces.at(0).idle == 2U);
 
@@ -719,7 +714,8 @@ BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
     here.expect_silence();
 
     const std::uint64_t removed_at = here.at(1)->cluster_time();
-    BOOST_TEST(here.await(2, here[2].space.remove<word_set>("set", consistency_level::all, 1s)).is_ok());
+    BOOST_TEST(here.await(2, here[2].space.remove<word_set>("set", call_options(consistency_level::all, 1s)))
+                   .is_ok());
     here.expect_silence();
     BOOST_TEST(here[1].space.status().counters.collected_objects == 1U);
     BOOST_TEST(here[1].space.status(here[1].space.shard_of("set")).convergence.compared_us > removed_at);
@@ -735,8 +731,8 @@ BOOST_AUTO_TEST_CASE(a_shard_sleeps_until_a_deadline_and_expiry_also_works_throu
     here.settle_shards();
     for (const std::chrono::seconds lifetime : {150s, 320s}) {
         const std::string key = std::to_string(lifetime.count());
-        BOOST_TEST(here.await(2, here[2].space.update(visit, key, true, consistency_level::all, 1s,
-                                                      {.lifetime = lifetime}))
+        BOOST_TEST(here.await(2, here[2].space.update(visit, key, true, expiry::after(lifetime),
+                                                      call_options(consistency_level::all, 1s)))
                        .is_ok());
     }
     here.expect_silence();
@@ -770,8 +766,7 @@ BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
     here.settle_shards();
     for (const std::string& key : placement_lab::keys()) {
         const std::string word(10'000, 'x');
-        BOOST_TEST(here.await(1, here[1].space.update(here[1].add, key, word, consistency_level::local, 1s))
-                       .is_ok());
+        BOOST_TEST(here.await(1, here[1].space.update(here[1].add, key, word, 1s)).is_ok());
     }
     here.limits.tuning.keyspaces.moves_max = 1;
     here.limits.move_bytes_per_second_max = 20'000;
@@ -823,10 +818,10 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
     BOOST_TEST(mentions(refused.reason, "member list: 2; its data may be on node 2"), refused.reason);
 
     keyspace& unused = here[2].space;
-    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", consistency_level::local, 1s), std::system_error,
+    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", 1s), std::system_error,
                           is_invalid("node_admin::add_service()"));
-    BOOST_CHECK_EXCEPTION((void)here.await(2, unused.read<word_set>("k", consistency_level::local, 1s)),
-                          std::system_error, is_invalid("node_admin::add_service()"));
+    BOOST_CHECK_EXCEPTION((void)here.await(2, unused.read<word_set>("k", 1s)), std::system_error,
+                          is_invalid("node_admin::add_service()"));
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
@@ -847,19 +842,16 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     keyspace& space = here[1].space;
     const std::string near = here.key_held_by({1}, {1, 2});
     const std::string far = here.key_held_by({2}, {1, 2});
-    const result<acknowledgements> thrown =
-        here.await(1, space.update(fail, near, true, consistency_level::local, 1s));
+    const result<acknowledgements> thrown = here.await(1, space.update(fail, near, true, 1s));
     BOOST_TEST((thrown.outcome == outcome::unknown && thrown.reason == "no more tea"));
-    const result<acknowledgements> undefined =
-        here.await(1, space.update(fail, far, true, consistency_level::local, 1s));
+    const result<acknowledgements> undefined = here.await(1, space.update(fail, far, true, 1s));
     BOOST_TEST((undefined.error == errc::invalid_request));
     BOOST_TEST((undefined.outcome == outcome::rejected && mentions(undefined.reason, "define()")));
 
     const result<acknowledgements> unsent =
         here.increment(1, "{" + far + "}" + std::string(70'000, 'x'), consistency_level::local);
     BOOST_TEST((unsent.outcome == outcome::rejected && mentions(unsent.reason, "at most 65536")));
-    const auto immortal =
-        here.await(1, space.update(here[1].add, far, "tea", consistency_level::local, 1s, {.lifetime = 1s}));
+    const auto immortal = here.await(1, space.update(here[1].add, far, "tea", expiry::after(1s), 1s));
     BOOST_TEST((immortal.error == errc::invalid_request && mentions(immortal.reason, "crdt::expiring")));
     BOOST_TEST(here.at(1).links() == 1U);
 }
@@ -876,7 +868,9 @@ BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_sh
     keyspace& space = lab[1].space;
     const auto put = [&](node_id id, const std::string& key, std::size_t bytes) {
         const std::string word(bytes, 'x');
-        return lab.await(id, lab[id].space.update(lab[id].add, key, word, consistency_level::majority, 1s))
+        return lab
+            .await(id, lab[id].space.update(lab[id].add, key, word,
+                                            call_options(consistency_level::majority, 1s)))
             .error;
     };
     std::vector<std::string> stored;
@@ -889,7 +883,9 @@ BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_sh
     BOOST_TEST(put(1, stored[0], 1) == errc::memory_full);
     lab.world.run_for(3s);
     BOOST_TEST(lab.at(2)->status().memory.objects_used / 500'000 == stored.size());
-    BOOST_TEST(!lab.await(1, space.shrink(clear, stored[0], true, consistency_level::majority, 1s)).error);
+    BOOST_TEST(
+        !lab.await(1, space.shrink(clear, stored[0], true, call_options(consistency_level::majority, 1s)))
+             .error);
     BOOST_TEST(!put(1, stored[0], 500'000));
     BOOST_TEST(lab.at(2)->status().memory.is_full);
     lab.add_member();

@@ -15,8 +15,7 @@ namespace {
 /// Returns the replica to which `user` sends its requests.
 [[nodiscard]] node_id preferred_replica(behaviour_lab& lab) {
     placed_adapter& user = placed_at(lab, lab.user);
-    return lab.await(lab.user, user.space.remove<words>("{t}none", consistency_level::local, 1s))
-        .value.nodes.at(0);
+    return lab.await(lab.user, user.space.remove<words>("{t}none", 1s)).value.nodes.at(0);
 }
 
 /// Writes and reads `count` times, and returns the number of turns that have ended meanwhile.
@@ -25,11 +24,9 @@ net::task<std::uint64_t> turns_for_requests(state_adapter* state, std::string ke
     const net::loop& here = co_await net::this_loop();
     const std::uint64_t before = here.statistics().turns;
     const std::string word = "tea";
-    const request_options extras;
     for (; count > 0; --count) {
-        const auto written =
-            co_await user.space.update(user.add_word, key, word, consistency_level::local, 1s, extras);
-        const auto read = co_await user.space.read<words>(key, consistency_level::local, 1s, extras);
+        const auto written = co_await user.space.update(user.add_word, key, word, 1s);
+        const auto read = co_await user.space.read<words>(key, 1s);
         BOOST_TEST_REQUIRE((written.is_ok() && read.value.contains(word)));
     }
     co_return here.statistics().turns - before;
@@ -179,7 +176,7 @@ BOOST_AUTO_TEST_CASE(a_write_without_effect_meets_its_level_promptly_beside_a_st
         lab.world.run_for(5ms);
         // The level covers the other replica's write, which the third one has not reported to this node.
         const result<> removed =
-            lab.await(lab.user, space.remove<words>("{t}none", consistency_level::all, 100ms));
+            lab.await(lab.user, space.remove<words>("{t}none", call_options(consistency_level::all, 100ms)));
         BOOST_TEST_REQUIRE(removed.is_ok(), "round " << round << ": " << removed.reason);
     }
 }
@@ -287,9 +284,8 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
     placed_adapter& user = placed_at(lab, lab.user);
     causal_token one;
     causal_token other;
-    const request_options extras{.token = &one, .lifetime = 1s};
-    BOOST_TEST(lab.await(lab.user,
-                         user.space.update(user.add_word, lab.key, "tea", consistency_level::all, 1s, extras))
+    BOOST_TEST(lab.await(lab.user, user.space.update(user.add_word, lab.key, "tea", expiry::after(1s),
+                                                     call_options(consistency_level::all, 1s, &one)))
                    .is_ok());
     BOOST_TEST(lab.deadline(lab.key).has_value());
     std::string far = "x";
@@ -302,6 +298,20 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
     BOOST_TEST((one != both && other != both));
     one.merge(other);
     BOOST_TEST((causal_token::parse(one.to_string()) == both));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_keeps_the_deadline_unless_it_names_another) {
+    behaviour_lab lab(placed_kind(false, 1));
+    placed_adapter& user = placed_at(lab, lab.user);
+    const auto deadline_after = [&](auto... ends) {
+        lab.await(lab.user, user.space.update(user.add_word, lab.key, "tea", ends..., consistency_level::all))
+            .throw_if_failed();
+        return lab.deadline(lab.key);
+    };
+    const auto first = deadline_after(expiry::unless_set(1min));
+    BOOST_TEST((first && deadline_after() == first && deadline_after(expiry::unless_set(1h)) == first));
+    BOOST_TEST((deadline_after(expiry::after(1h)) > first));
+    BOOST_TEST(!deadline_after(expiry::never()));
 }
 
 BOOST_AUTO_TEST_CASE(large_bodies_and_subscriptions_are_bounded) {

@@ -59,12 +59,14 @@ struct quota_lab : behaviour_lab {
         return placed;
     }
 
-    [[nodiscard]] net::task<result<bool>> take(node_id id, const request_options& extras) {
-        return on.at(id).space.update(on.at(id).take, key, 1, consistency_level::local, 1s, extras);
+    [[nodiscard]] net::task<result<bool>> take(node_id id, node_id preferred = 0) {
+        return on.at(id).space.update(on.at(id).take.preferring(preferred), key, 1, expiry::unless_set(1s),
+                                      1s);
     }
 
     [[nodiscard]] net::task<result<std::int64_t>> count(consistency_level level) {
-        return on.at(user).space.update(on.at(user).count, key, 5, level, 1s, {.preferred = replicas[0]});
+        return on.at(user).space.update(on.at(user).count.preferring(replicas[0]), key, 5,
+                                        call_options(level, 1s));
     }
 
     std::map<node_id, quota_operations> on;
@@ -78,7 +80,7 @@ BOOST_FIXTURE_TEST_CASE(steady_requests_do_not_prolong_the_window_of_a_quota, qu
     std::string grants;
     for (std::size_t round = 0; round < 12; ++round) {
         const node_id id = ids()[round % 4];
-        grants += await(id, take(id, {.lifetime = 1s, .keeps_deadline = true})).value_or_throw() ? '+' : '-';
+        grants += await(id, take(id)).value_or_throw() ? '+' : '-';
         world.run_for(220ms);
     }
     BOOST_TEST(grants == "+++--+++--++");
@@ -86,7 +88,7 @@ BOOST_FIXTURE_TEST_CASE(steady_requests_do_not_prolong_the_window_of_a_quota, qu
 
 BOOST_FIXTURE_TEST_CASE(a_count_without_a_deadline_gets_one_even_from_a_refused_request, quota_lab) {
     BOOST_TEST(await(user, count(consistency_level::all)).value_or_throw() == 5);
-    BOOST_TEST(!await(user, take(user, {.lifetime = 1s, .keeps_deadline = true})).value_or_throw());
+    BOOST_TEST(!await(user, take(user)).value_or_throw());
     world.run_for(1100ms);
     BOOST_TEST(await(user, count(consistency_level::all)).value_or_throw() == 5);
 }
@@ -94,8 +96,7 @@ BOOST_FIXTURE_TEST_CASE(a_count_without_a_deadline_gets_one_even_from_a_refused_
 BOOST_FIXTURE_TEST_CASE(a_refusal_at_another_replica_does_not_cancel_the_deadline_of_a_new_window,
                         quota_lab) {
     const auto request = [&](node_id id, std::int64_t amount) {
-        return spawn(at(id), on.at(id).space.update(on.at(id).take, key, amount, consistency_level::local, 1s,
-                                                    {.lifetime = 1s, .keeps_deadline = true}));
+        return spawn(at(id), on.at(id).space.update(on.at(id).take, key, amount, expiry::unless_set(1s), 1s));
     };
     const auto granted = request(replicas[0], 3);
     const auto refused = request(replicas[1], 4);
@@ -109,8 +110,7 @@ BOOST_FIXTURE_TEST_CASE(concurrent_requests_keep_a_quota_only_at_one_replica, qu
         std::vector<pending<result<bool>>> requests;
         for (const node_id id : ids()) {
             for (int round = 0; round < 3; ++round) {
-                requests.push_back(spawn(
-                    at(id), take(id, {.lifetime = 1s, .keeps_deadline = true, .preferred = preferred})));
+                requests.push_back(spawn(at(id), take(id, preferred)));
             }
         }
         const auto found =
@@ -140,7 +140,7 @@ BOOST_AUTO_TEST_CASE(a_large_result_travels_in_pieces_and_a_larger_one_is_not_re
     quota_lab lab(options);
     const quota_operations& user = lab.on.at(lab.user);
     const auto pad = [&](std::uint32_t bytes) {
-        return lab.await(lab.user, user.space.update(user.pad, lab.key, bytes, consistency_level::all, 5s));
+        return lab.await(lab.user, user.space.update(user.pad, lab.key, bytes, consistency_level::all));
     };
     BOOST_TEST((pad(600'000).value_or_throw() == " 600000" + std::string(600'000, '.')));
     const result<std::string> lost = pad(800'000);
@@ -154,7 +154,7 @@ BOOST_FIXTURE_TEST_CASE(a_result_may_gain_a_member_but_not_appear, quota_lab) {
         return on.at(id).space.define<tally, bool>(name, [answer](auto, bool) { return answer(); });
     };
     const auto call = [&](auto operation) {
-        return await(user, on.at(user).space.update(operation, key, true, consistency_level::local, 1s));
+        return await(user, on.at(user).space.update(operation, key, true, 1s));
     };
     for (const node_id id : replicas) {
         (void)define(id, "upgraded", [] { return new_grant{1, 2}; });

@@ -133,8 +133,7 @@ public:
             written[key].resize(bytes);
             std::ranges::generate(written[key], [this] { return static_cast<char>(random_()); });
             spawn(at(1),
-                  space(1).update(latest_.at(1)->assign, key, written[key], consistency_level::all.durable(),
-                                  5s),
+                  space(1).update(latest_.at(1)->assign, key, written[key], consistency_level::all.durable()),
                   &results[index]);
         }
         const auto have_ended = [&] {
@@ -148,7 +147,7 @@ public:
     void assign(node_id id, const std::string& key, const std::string& text) {
         written[key] = text;
         const consistency_level level = consistency_level::local.durable();
-        BOOST_TEST_REQUIRE(await(id, space(id).update(latest_.at(id)->assign, key, text, level, 5s)).is_ok());
+        BOOST_TEST_REQUIRE(await(id, space(id).update(latest_.at(id)->assign, key, text, level)).is_ok());
     }
 
     /// Writes 12 keys, so that each of four shards has a snapshot, and some have later records.
@@ -261,8 +260,7 @@ BOOST_AUTO_TEST_CASE(a_node_waits_until_the_changes_of_its_copies_are_durable) {
     disk_lab lab(1, 1);
     lab.settle_shards();
     BOOST_TEST(lab.write(2));
-    BOOST_TEST(
-        static_cast<bool>(lab.await(1, lab.space(1).remove<text_set>("0", consistency_level::local, 1s))));
+    BOOST_TEST(static_cast<bool>(lab.await(1, lab.space(1).remove<text_set>("0", 1s))));
     BOOST_TEST(static_cast<bool>(lab.await(1, lab[1]->until_durable())));
     lab.restart_all();
     BOOST_TEST(lab.held(1) == 1U);
@@ -452,7 +450,7 @@ BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_witho
     lab.world.kill(lab.machine(2));
     lab.await_in_steps(
         200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
-    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(2));
     lab.start(2);
@@ -477,7 +475,7 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
         lab.await_in_steps(
             200ms, [&] { return lab.forget(lab[1], id, departure::for_now, removal_mode::forced).is_ok(); });
     }
-    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(1));
     lab.start(2);
@@ -506,7 +504,7 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.await_in_steps(
         200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
     lab.settle_shards();
-    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     BOOST_TEST(lab.held(1) == 0U);
     lab.start(2);

@@ -54,9 +54,8 @@ struct cache_lab : behaviour_lab {
         std::string refusal;
         for (std::size_t index = 0; index < 2 * pinned_max / 200; ++index) {
             const std::string name = std::to_string(++keys) + std::string(200, 'k');
-            const auto written =
-                await(id, placed(id).space.update(placed(id).add_word, name, "tea", consistency_level::local,
-                                                  request_timeout, {.lifetime = 1s}));
+            const auto written = await(id, placed(id).space.update(placed(id).add_word, name, "tea",
+                                                                   expiry::after(1s), request_timeout));
             refusal = written ? refusal : written.reason;
         }
         world.run_for(30s);

@@ -104,7 +104,7 @@ BOOST_FIXTURE_TEST_CASE(the_last_batch_of_a_dead_origin_is_forwarded_at_once, sp
 }
 
 BOOST_FIXTURE_TEST_CASE(a_barrier_asks_for_the_reports_of_third_nodes, spent_mesh) {
-    BOOST_TEST(await(at(2), at(2)->write_barrier(consistency_level::all, 50ms)).is_ok());
+    BOOST_TEST(await(at(2), at(2)->write_barrier(call_options(consistency_level::all, 50ms))).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(a_stopping_node_gets_the_reports_of_third_nodes_at_once, spent_mesh) {

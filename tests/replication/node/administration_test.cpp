@@ -117,7 +117,8 @@ BOOST_FIXTURE_TEST_CASE(a_node_shows_its_shards_and_names_the_nodes_that_have_th
     const auto add = carts.define<price_map, std::string>("add", put);
     (void)at(2)->open_keyspace(layout).define<price_map, std::string>("add", put);
     world.run_for(10s);
-    BOOST_TEST(await(at(1), carts.update(add, "ann", "tea", consistency_level::all, 1s)).is_ok());
+    BOOST_TEST(
+        await(at(1), carts.update(add, "ann", "tea", call_options(consistency_level::all, 1s))).is_ok());
     const std::size_t holder = carts.status(0).replicas.at(0) == at(1)->self().node ? 1 : 2;
     for (const objects_command& command : {objects_command{shown::list}, {shown::get, "ann"}}) {
         output.clear();

@@ -147,11 +147,11 @@ public:
     }
 
     [[nodiscard]] net::task<result<acknowledgements>> add_to_cart(node_id id, int number) const {
-        return carts(id).update(*add_, cart_key(number), 1, consistency_level::majority, 5s);
+        return carts(id).update(*add_, cart_key(number), 1, consistency_level::majority);
     }
 
     void put_placed_page(const std::string& key, int number) {
-        await(1, carts().update(*put_page_, key, number, consistency_level::all, 5s)).throw_if_failed();
+        await(1, carts().update(*put_page_, key, number, consistency_level::all)).throw_if_failed();
     }
 
     /// Writes 4 ordinary objects, the carts and a setting.
@@ -205,7 +205,7 @@ public:
 
     [[nodiscard]] std::int64_t in_cart(int number, node_id id = 1) {
         const consistency_level level = consistency_level::local;
-        return await(id, carts(id).read<counter>(cart_key(number), level, 5s)).value_or_throw().value();
+        return await(id, carts(id).read<counter>(cart_key(number), level)).value_or_throw().value();
     }
 
     [[nodiscard]] std::int64_t total_in_carts(node_id id = 1) {
@@ -217,7 +217,7 @@ public:
     }
 
     [[nodiscard]] std::string setting(const std::string& key, node_id id = 1) {
-        const std::optional<raft::kv::item> found = await(id, settings(id).get(key)).value_or_throw().found;
+        const std::optional<raft::kv::item> found = await(id, settings(id).read(key)).value_or_throw().found;
         return found ? found->value : "missing";
     }
 
@@ -303,7 +303,7 @@ using load_ledger = std::map<std::string, increments>;
             ++(*ledger)[name].begun;
         }
         self.open<counter>("hits").update(add_one);
-        const result<acknowledgements> spread = co_await self.write_barrier(most, 5s);
+        const result<acknowledgements> spread = co_await self.write_barrier(most);
         record("hits", spread.is_ok());
         const result<acknowledgements> added = co_await lab->add_to_cart(id, round % cart_count);
         record(cart, added.is_ok());
@@ -405,8 +405,7 @@ BOOST_AUTO_TEST_CASE(a_backup_of_five_nodes_under_load_is_restored_into_three_th
                 BOOST_TEST(found <= counts.begun);
             }
             BOOST_TEST(lab[id]->open<page_map>("book")->size() == 100U);
-            const auto placed =
-                lab.await(id, lab.carts(id).read<page_map>("book", consistency_level::local, 5s));
+            const auto placed = lab.await(id, lab.carts(id).read<page_map>("book", consistency_level::local));
             BOOST_TEST(placed.value_or_throw().size() == 100U);
         }
         lab.settle();
@@ -496,8 +495,8 @@ BOOST_AUTO_TEST_CASE(deadlines_keep_running_and_leases_end) {
         lost[1]->open<name_set>("guests").expire_after(1h);
         lost[1]->open<counter>("hits").expire_after(30s);
         deadline = lost[1]->open<name_set>("guests").deadline();
-        lost.await(1, lost.settings().put("short", "1", 30s)).throw_if_failed();
-        lost.await(1, lost.settings().put("long", "2", 5min)).throw_if_failed();
+        lost.await(1, lost.settings().put("short", "1", expiry::after(30s))).throw_if_failed();
+        lost.await(1, lost.settings().put("long", "2", expiry::after(5min))).throw_if_failed();
         const raft::lease_id lease = lost.await(1, lost.settings().grant(1h)).value_or_throw().lease;
         fence = lost.await(1, lost.settings().put("lock", "ann", lease)).value_or_throw().revision;
         agents::agent<courier> ann = lost[1]->open_agent<courier>("ann");
@@ -583,8 +582,8 @@ BOOST_AUTO_TEST_CASE(a_complete_restore_is_never_repeated) {
     backup_lab lab(filled_backup());
     lab.settle();
     lab[1]->open<counter>("hits").remove();
-    lab.await(1, lab.carts().remove<counter>("cart:0", consistency_level::all, 5s)).throw_if_failed();
-    lab.await(1, lab.settings().erase("serial")).throw_if_failed();
+    lab.await(1, lab.carts().remove<counter>("cart:0", consistency_level::all)).throw_if_failed();
+    lab.await(1, lab.settings().remove("serial")).throw_if_failed();
     lab.world.run_for(1min);
     BOOST_TEST_REQUIRE(lab[1]->status().gc.collected_objects == 1U);
     const auto expect_removed = [&] {
@@ -700,7 +699,8 @@ BOOST_AUTO_TEST_CASE(a_majority_of_the_cluster_is_no_majority_of_a_shard) {
         BOOST_TEST(has_all(failure_text([&] { static_cast<void>(lab.save()); }),
                            {"'carts': " + shards + "; missing nodes: 3"}));
         const auto page =
-            lab.await(1, lab.carts().list<counter>("", std::nullopt, 99, consistency_level::majority, 1s));
+            lab.await(1, lab.carts().list<counter>("", std::nullopt, 99,
+                                                   call_options(consistency_level::majority, 1s)));
         BOOST_TEST(page.reason.starts_with("listing shard " + shards.substr(0, 1)));
 
         const backup_summary saved = lab.save({.allows_partial = true});
@@ -814,8 +814,7 @@ BOOST_AUTO_TEST_CASE(a_shard_is_saved_anew_if_its_source_dies) {
         next = lab.successor();
         backup_lab restored(next);
         restored.settle();
-        const auto found =
-            restored.await(1, restored.carts().read<page_map>(key, consistency_level::all, 5s));
+        const auto found = restored.await(1, restored.carts().read<page_map>(key, consistency_level::all));
         BOOST_TEST(found.value_or_throw().size() == 200U);
     }
 }
@@ -890,8 +889,7 @@ BOOST_AUTO_TEST_CASE(keys_of_a_third_of_the_memory_are_restored) {
     limit_memory(lab);
     lab.settle();
     BOOST_TEST((lab[3]->open<value<std::string>>("text")->get_or("") == text));
-    const page_map book =
-        lab.await(3, lab.carts(3).read<page_map>("book", consistency_level::local, 5s)).value;
+    const page_map book = lab.await(3, lab.carts(3).read<page_map>("book", consistency_level::local)).value;
     BOOST_TEST_REQUIRE(book.size() == std::size_t{pages});
     BOOST_TEST((*book.find(pages - 1) == backup_lab::page(pages - 1)));
 }

@@ -186,7 +186,7 @@ net::task<result<>> visit_twice(const sim_client* guest) {
     const auto hits = (*guest)->open<visits>("hits");
     const increment one;
     result<> result = co_await hits.update(one);
-    const client_write_options unreachable{consistency_level::others(3), 5s};
+    const call_options unreachable{consistency_level::others(3), 5s};
     result = co_await hits.update(one, unreachable);
     co_return result;
 }
@@ -413,7 +413,7 @@ BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     lab.put(1, "shelf", large + "y");
     BOOST_TEST(guest.succeeds(shelf.update(add_word{large})));
     BOOST_TEST(shelf->contains(large));
-    BOOST_TEST(guest.succeeds(shelf.remove({.wanted = consistency_level::all})));
+    BOOST_TEST(guest.succeeds(shelf.remove(consistency_level::all)));
     BOOST_TEST(lab[3]->open<words>("shelf")->size() == 0U);
     BOOST_TEST((guest->status().objects == 0 && std::ranges::count(sizes, 3U) == 1 && sizes.back() == 0));
     const client_counts counted = lab[1]->status().clients;
@@ -584,7 +584,7 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
     guest.catch_up();
     std::multiset<std::string> changed;
     const subscription watching =
-        guest->on_change([&](const change& seen) { changed.emplace(seen.object.key()); });
+        guest->on_any_change([&](const change& seen) { changed.emplace(seen.object.key()); });
     const std::uint64_t first = guest->status().member;
     lab.world.clog(lab.machine(first), guest.machine());
     lab[1]->open<words>("gone").remove();
@@ -605,8 +605,8 @@ BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
     test_node& member = lab.add(test_cluster::options(1, {"10.0.0.9:7000"}));
     member.options.life.starts_leniently = true;
     sim_client guest(lab.world, client_types());
-    BOOST_TEST(is_rejected(guest.finish(guest->open<words>("shelf").remove({.timeout = 1s})),
-                           errc::unavailable, "not complete"));
+    BOOST_TEST(
+        is_rejected(guest.finish(guest->open<words>("shelf").remove(1s)), errc::unavailable, "not complete"));
     guest.catch_up();
     BOOST_TEST(!member->is_loading());
     BOOST_TEST(guest->status().last_failure.find("loading") != std::string::npos);
@@ -733,8 +733,7 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_a_raft_managed_list_and_leaves_a_for
     client_options options = sim_client::lab_options({lab[3].address()});
     options.cluster = "tea";
     sim_client guest(lab.world, types, options);
-    BOOST_TEST(guest.succeeds(
-        guest->open<words>("shelf").update(add_word{"tea"}, {.wanted = consistency_level::all})));
+    BOOST_TEST(guest.succeeds(guest->open<words>("shelf").update(add_word{"tea"}, consistency_level::all)));
     BOOST_TEST((listed::holds(lab[1], "shelf") && listed::listed_by(lab[1]) == listed::ids{1, 2, 3}));
     BOOST_TEST(lab.await(lab[3], listed::list_of(lab[3]).leave()).is_ok());
     lab.world.run_for(1s);

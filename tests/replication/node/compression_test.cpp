@@ -67,7 +67,7 @@ struct course {
                 its.arrived = unstable::objects(*added).size();
                 its.time = added.machine().here().now() - begun;
             };
-            added.keep<subscription>(peer.on_change(measure, change_source::remote));
+            added.keep<subscription>(peer.on_any_change(measure, change_source::remote));
         };
     }
     cluster.await([&] { return its.arrived == objects; }, 10min);

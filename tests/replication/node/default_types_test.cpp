@@ -213,7 +213,7 @@ BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, typed_pair) {
     accept_client_writes<counter>(*one);
     std::int64_t notified = 0;
     const auto watching =
-        two->on_change([&](const change& each) { notified = each.state<counter>()->value(); });
+        two->on_any_change([&](const change& each) { notified = each.state<counter>()->value(); });
     std::int64_t seen = 0;
     world.add_node([&](net::sim::node& machine) { return count_as_client(machine, seen); });
     world.run_for(5s);

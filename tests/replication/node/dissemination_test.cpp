@@ -136,7 +136,7 @@ net::task<> write_at_full_speed(wide_mesh* lab, std::size_t count) {
 }
 
 net::task<> wait_for_all_received(node* writer, std::optional<bool>* is_met) {
-    const auto found = co_await writer->write_barrier(consistency_level::all, 100ms);
+    const auto found = co_await writer->write_barrier(call_options(consistency_level::all, 100ms));
     *is_met = static_cast<bool>(found);
 }
 

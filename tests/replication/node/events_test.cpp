@@ -42,7 +42,7 @@ struct event_lab : test_cluster {
 
     [[nodiscard]] key_page list(std::string_view prefix, const std::optional<std::string>& after,
                                 std::size_t limit, std::size_t id = 1) {
-        return await(at(id), at(id)->list<name_set>(prefix, after, limit), 1s);
+        return await(at(id), at(id)->list<name_set>(prefix, after, limit), 1s).value_or_throw();
     }
 
     type_registry types;
@@ -53,11 +53,11 @@ struct event_lab : test_cluster {
 net::task<std::uint64_t> turns_for_prefix(node* self, std::string prefix) {
     const net::loop& here = co_await net::this_loop();
     const std::uint64_t before = here.statistics().turns;
-    const key_page page = co_await self->list<counter>(prefix);
+    const key_page page = co_await or_throw(self->list<counter>(prefix));
     net::event loaded;
     std::size_t events = 0;
-    const subscription watching =
-        self->on_change<counter>(prefix, [&](const auto&, const auto&) { ++events; }, [&] { loaded.set(); });
+    const subscription watching = self->on_change_prefix<counter>(
+        prefix, [&](const auto&, const auto&) { ++events; }, [&] { loaded.set(); });
     co_await loaded.wait();
     BOOST_TEST((page.keys.size() == 10 && events == 10));
     co_return here.statistics().turns - before;
@@ -174,6 +174,39 @@ BOOST_FIXTURE_TEST_CASE(a_client_reports_events_and_expiry_without_its_member, e
     BOOST_TEST(size == 0U);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_subscriber_of_a_client_begins_with_the_present_value, event_lab) {
+    put(1, "banned");
+    sim_client guest(world, types);
+    guest.catch_up();
+    std::string present;
+    const subscription events =
+        guest->open<name_set>("banned").on_change(log.recorder(), [&] { present = log.take(); });
+    world.run_for(1ms);
+    BOOST_TEST(present == "added +ann");
+}
+
+BOOST_FIXTURE_TEST_CASE(ordinary_objects_honour_a_call_option_or_refuse_it, event_lab) {
+    const auto is_invalid = [](const std::system_error& e) {
+        return e.code() == errc::invalid_options;
+    };
+    const auto add = [](auto names) {
+        names.add("bob");
+    };
+    causal_token token;
+    const call_options session(consistency_level::all, 1s, &token);
+    BOOST_CHECK_EXCEPTION((void)at(1)->open<name_set>("a").update(add, session), std::system_error,
+                          is_invalid);
+    BOOST_CHECK_EXCEPTION((void)at(1)->read_barrier(1s), std::system_error, is_invalid);
+    BOOST_CHECK_EXCEPTION((void)at(1)->reach(token, consistency_level::all), std::system_error, is_invalid);
+    put(2, "b");
+    const auto list_all = [&] {
+        return await(at(1), at(1)->list<name_set>("", std::nullopt, 9, consistency_level::all));
+    };
+    BOOST_TEST(list_all().value_or_throw().keys == std::vector<std::string>{"b"});
+    world.isolate(at(3).machine());
+    BOOST_TEST((list_all().outcome == outcome::rejected));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_client_follows_a_prefix_to_another_member, event_lab) {
     put(1, "a:brief").expire_after(40s);
     for (const char* const key : {"a:gone", "a:kept", "b:other"}) {
@@ -184,7 +217,7 @@ BOOST_FIXTURE_TEST_CASE(a_client_follows_a_prefix_to_another_member, event_lab) 
     guest.catch_up();
     std::string present;
     const subscription watching =
-        guest->on_change<name_set>("a:", log.recorder(true), [&] { present = log.take(); });
+        guest->on_change_prefix<name_set>("a:", log.recorder(true), [&] { present = log.take(); });
     world.run_for(1ms);
     BOOST_TEST(present == "a:brief added +ann; a:gone added +ann; a:kept added +ann");
 

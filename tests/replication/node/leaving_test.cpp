@@ -63,12 +63,12 @@ struct placed_load {
     net::task<> run(placed_counters* through) {
         for (int next = 0; !is_stopping; ++next) {
             const std::string key = std::to_string(next % keys);
-            const result<acknowledgements> written =
-                co_await through->space.update(through->increment, key, 1, consistency_level::majority, 1s);
+            const result<acknowledgements> written = co_await through->space.update(
+                through->increment, key, 1, call_options(consistency_level::majority, 1s));
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
-            const auto found =
-                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            const auto found = co_await through->space.read<crdt::folding_counter>(
+                key, call_options(consistency_level::majority, 1s));
             stale_reads += found && found.value.value() < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
@@ -78,8 +78,8 @@ struct placed_load {
     net::task<> add_up(placed_counters* through) {
         for (int next = 0; next < keys; ++next) {
             const std::string key = std::to_string(next);
-            const auto found =
-                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            const auto found = co_await through->space.read<crdt::folding_counter>(
+                key, call_options(consistency_level::majority, 1s));
             total += found ? found.value.value() : 0;
         }
     }

@@ -64,7 +64,7 @@ public:
         const auto increment = [](auto& state, auto& here) {
             return state.increment(here, 1);
         };
-        return begin(id, counter(id).update(increment, wanted, timeout));
+        return begin(id, counter(id).update(increment, call_options(wanted, timeout)));
     }
 
     std::string write(node_id id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
@@ -76,11 +76,11 @@ public:
         const auto remove = [&](auto set) {
             set.remove(guest);
         };
-        return finish(begin(id, guests(id).update(remove, wanted, 5ms)));
+        return finish(begin(id, guests(id).update(remove, call_options(wanted, 5ms))));
     }
 
     std::string read(node_id id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
-        return finish(begin(id, at(id)->read_barrier(wanted, timeout)));
+        return finish(begin(id, at(id)->read_barrier(call_options(wanted, timeout))));
     }
 
     /// Returns "reached", or the message of the error code. The token travels as text.
@@ -167,7 +167,7 @@ BOOST_AUTO_TEST_CASE(the_awaited_writes_of_a_turn_share_a_batch_and_each_waits_f
                 hits.increment();
             };
             auto hits = lab[1]->open<crdt::grow_counter>(std::to_string(number));
-            written.push_back(lab.spawn(lab[1], hits.update(increment, wanted, 20ms)));
+            written.push_back(lab.spawn(lab[1], hits.update(increment, call_options(wanted, 20ms))));
         }
         lab.world.run_for(30ms);
         return std::ranges::count_if(written, [](const auto& each) { return each->value().is_ok(); });

@@ -75,7 +75,7 @@ struct limits_lab : test_cluster {
 
     /// Checks that a level and a token cover the writes of node 1.
     void expect_confirmed() {
-        BOOST_TEST(await(1, at(1)->write_barrier(consistency_level::all.durable(), 5s)).is_ok());
+        BOOST_TEST(await(1, at(1)->write_barrier(consistency_level::all.durable())).is_ok());
         BOOST_TEST(at(2)->has_reached(at(1)->token()));
     }
 
@@ -146,12 +146,12 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_rejects_a_value_that_is_too_large, limits_lab
         keyspace& space = *spaces.at(index);
         causal_token token;
         const auto write = [&](const std::string& text) {
-            return await(on, space.update(adds.at(index), "cart", text, consistency_level::all, 5s,
-                                          {.token = &token}));
+            return await(on, space.update(adds.at(index), "cart", text,
+                                          call_options(consistency_level::all, 5s, &token)));
         };
         BOOST_TEST(is_rejected_for_size(write(too_large)));
         BOOST_TEST(write(fitting).is_ok());
-        BOOST_TEST(await(on, space.read<texts>("cart", consistency_level::all, 5s, {.token = &token}))
+        BOOST_TEST(await(on, space.read<texts>("cart", call_options(consistency_level::all, 5s, &token)))
                        .value.size() == 1U);
     }
     shut_down();

@@ -42,10 +42,10 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
     // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
     const result<acknowledgements> one =
-        co_await after->until_acknowledged(after->mark(), consistency_level::others(1), 30s);
+        co_await after->until_acknowledged(after->mark(), call_options(consistency_level::others(1), 30s));
     BOOST_TEST(one.is_ok());
     const result<acknowledgements> holders =
-        co_await after->until_acknowledged(after->mark(), consistency_level::others(2), 50ms);
+        co_await after->until_acknowledged(after->mark(), call_options(consistency_level::others(2), 50ms));
     BOOST_TEST(holders.value.others == 1U);
     BOOST_TEST(peer.counted() == 1);
 }

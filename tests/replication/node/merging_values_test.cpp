@@ -206,8 +206,10 @@ BOOST_FIXTURE_TEST_CASE(values_merge_and_a_removal_takes_only_what_it_has_seen, 
     expect_nested(*one, {"tea", "jam"});
 
     std::vector<std::int64_t> totals;
-    const subscription watching = two->open<score_map>("scores").on_change(
-        [&](const auto&, const auto& event) { totals.push_back(event.changed.at(0).after); });
+    const subscription watching =
+        two->open<score_map>("scores").on_change([&](const auto&, const auto& event) {
+            totals.push_back(event.kind == change_kind::added ? 0 : event.changed.at(0).after);
+        });
     partition({1});
     remove_nested(*one);
     write_nested(*two, "ham");
@@ -215,7 +217,7 @@ BOOST_FIXTURE_TEST_CASE(values_merge_and_a_removal_takes_only_what_it_has_seen, 
     world.run_for(10s);
     expect_nested(*one, {"ham"});
     expect_nested(*two, {"ham"});
-    BOOST_TEST((totals == std::vector<std::int64_t>{6, 2}));
+    BOOST_TEST((totals == std::vector<std::int64_t>{0, 6, 2}));
 }
 
 BOOST_FIXTURE_TEST_CASE(nested_values_are_restored, merging_lab) {
@@ -257,9 +259,10 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_holds_a_lattice, merging_lab) {
     const auto here = near.define<resettable<top_ten>, std::string>("play", play);
     const auto there = far.define<resettable<top_ten>, std::string>("play", play);
     world.run_for(10s);
-    BOOST_TEST(await(one, near.update(here, "go", "ann", consistency_level::all, 1s)).is_ok());
-    BOOST_TEST(await(two, far.update(there, "go", "bob", consistency_level::all, 1s)).is_ok());
-    const auto found = await(one, near.read<resettable<top_ten>>("go", consistency_level::all, 1s));
+    BOOST_TEST(await(one, near.update(here, "go", "ann", call_options(consistency_level::all, 1s))).is_ok());
+    BOOST_TEST(await(two, far.update(there, "go", "bob", call_options(consistency_level::all, 1s))).is_ok());
+    const auto found =
+        await(one, near.read<resettable<top_ten>>("go", call_options(consistency_level::all, 1s)));
     BOOST_TEST(found.value.value().scores.size() == 2U);
 }
 

@@ -150,7 +150,7 @@ net::task<> line_of_four(node_lab& here, node_log&) {
     // Node 1 is linked only to node 2, which relays the reports of nodes 3 and 4.
     const write_mark mark = a->mark();
     const result<acknowledgements> holders =
-        co_await a->until_acknowledged(mark, consistency_level::others(3), 30s);
+        co_await a->until_acknowledged(mark, call_options(consistency_level::others(3), 30s));
     BOOST_TEST(holders.value.others == 3U);
 }
 
@@ -159,11 +159,11 @@ net::task<> who_holds(node_lab& here, node_log&) {
     a.count();
     const write_mark alone = a->mark();
     const result<acknowledgements> none =
-        co_await a->until_acknowledged(alone, consistency_level::others(1), 20ms);
+        co_await a->until_acknowledged(alone, call_options(consistency_level::others(1), 20ms));
     BOOST_TEST(none.value.others == 0U);
     loopback_node& b = here.start(2, {&a});
     const result<acknowledgements> one =
-        co_await a->until_acknowledged(alone, consistency_level::others(1), 30s);
+        co_await a->until_acknowledged(alone, call_options(consistency_level::others(1), 30s));
     BOOST_TEST(one.value.others == 1U);
     BOOST_TEST(b.counted() == 1);
 }
@@ -197,13 +197,13 @@ net::task<> told(node_lab& here, node_log& log) {
     int all = 0;
     auto watching =
         b->open<counter>("hits").on_change([&](const counter& now) { seen.push_back(now.value()); });
-    const auto wrong = b->on_change([&](const change& each) {
+    const auto wrong = b->on_any_change([&](const change& each) {
         ++all;
         BOOST_TEST((each.here || each.elsewhere));
         throw std::runtime_error("a callback that throws");
     });
     int from_others = 0;
-    const auto others = b->on_change([&](const change&) { ++from_others; }, change_source::remote);
+    const auto others = b->on_any_change([&](const change&) { ++from_others; }, change_source::remote);
     // Three changes in one iteration of the event loop cause one notification.
     a.count();
     a.count();

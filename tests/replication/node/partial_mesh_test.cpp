@@ -152,10 +152,11 @@ BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
     partial_mesh lab(tree_of_seven);
     const auto write = [&](const consistency_level& wanted) {
         lab.count(4);
-        return lab.outcome(4, lab[4]->until_acknowledged(lab[4]->mark(), wanted, 200ms));
+        return lab.outcome(4, lab[4]->until_acknowledged(lab[4]->mark(), call_options(wanted, 200ms)));
     };
     BOOST_TEST(write(consistency_level::all).starts_with("level met"));
-    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(consistency_level::all, 200ms)).starts_with("level met"));
+    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(call_options(consistency_level::all, 200ms)))
+                   .starts_with("level met"));
     lab.world.cut(lab.machine(3), lab.machine(7));
     BOOST_TEST(write(consistency_level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
     BOOST_TEST(write(consistency_level::majority).starts_with("level met"));

@@ -17,8 +17,7 @@ inline net::task<> store_placed_names(placed_counters* through, int keys, int* s
     for (int next = 0; next < keys; ++next) {
         const std::string key = std::to_string(next);
         const std::string name(50'000, 'x');
-        const auto written =
-            co_await through->space.update(through->add, key, name, consistency_level::local, 1s);
+        const auto written = co_await through->space.update(through->add, key, name, 1s);
         *stored += written ? 1 : 0;
     }
 }

@@ -69,7 +69,8 @@ BOOST_AUTO_TEST_CASE(answers_that_arrive_during_a_pause_beat_the_timeouts_of_the
     for (std::size_t peer = 2; peer <= 5; ++peer) {
         here.world.pause(here.machine(peer), 200ms);
     }
-    const auto written = here.spawn(here[1], here[1]->write_barrier(consistency_level::all, 1s));
+    const auto written =
+        here.spawn(here[1], here[1]->write_barrier(call_options(consistency_level::all, 1s)));
     here.world.run_for(100ms);
     BOOST_TEST(!written->has_value());
     here.world.pause(here.machine(1), 2s);

@@ -48,7 +48,7 @@ bool gets_through(const delta_options& delta) {
                 });
             }
             added.keep<subscription>(
-                peer.on_change([&arrived](const change&) { ++arrived; }, change_source::remote));
+                peer.on_any_change([&arrived](const change&) { ++arrived; }, change_source::remote));
         };
     }
     return cluster.world.run_until([&] { return arrived == objects; }, patience);

@@ -59,7 +59,7 @@ net::task<bool> write_to_all(handles& from, int number) {
     from.owner.open<crdt::grow_counter>(std::to_string(number % 100)).update([](auto hits) {
         hits.increment();
     });
-    const auto written = co_await from.owner.write_barrier(consistency_level::all, 10s);
+    const auto written = co_await from.owner.write_barrier(call_options(consistency_level::all, 10s));
     co_return written.is_ok();
 }
 
@@ -78,10 +78,12 @@ net::task<bool> commit(handles& from, int number) {
 net::task<bool> use_keyspace(handles& from, int number) {
     const std::string key = std::to_string(number / 2 % 100);
     if (number % 2 == 0) {
-        const auto written = co_await from.space.update(from.add, key, 1, consistency_level::majority, 10s);
+        const auto written =
+            co_await from.space.update(from.add, key, 1, call_options(consistency_level::majority, 10s));
         co_return written.is_ok();
     }
-    const auto read = co_await from.space.read<crdt::grow_counter>(key, consistency_level::majority, 10s);
+    const auto read =
+        co_await from.space.read<crdt::grow_counter>(key, call_options(consistency_level::majority, 10s));
     co_return read.is_ok();
 }
 
@@ -116,8 +118,8 @@ net::task<bool> use_other_features(handles& from) {
         words.update([](auto set) { set.add("tea"); });
         words.remove();
         const auto locked = co_await from.settings.with_lock("lock", "ann", 10s, &hold_briefly);
-        const auto read = co_await from.settings.get(key);
-        const auto current = co_await from.owner.read_barrier(consistency_level::all, 10s);
+        const auto read = co_await from.settings.read(key);
+        const auto current = co_await from.owner.read_barrier(call_options(consistency_level::all, 10s));
         const auto durable = co_await from.owner.until_durable();
         is_ok = is_ok && locked.is_ok() && read.is_ok() && current.is_ok() && durable.is_ok();
     }

@@ -216,7 +216,8 @@ net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
     loopback_node& newcomer = here.start(dialing(2, old));
     const consistency_level other = consistency_level::others(1);
     auto guests = newcomer->open<names>("guests");
-    net::task<result<acknowledgements>> early = guests.update([](auto set) { set.add("ann"); }, other, 50ms);
+    net::task<result<acknowledgements>> early =
+        guests.update([](auto set) { set.add("ann"); }, call_options(other, 50ms));
     here.expect("node 1 skips the set",
                 [&] { return !unstable::objects(*old).skipped_types().empty() && newcomer.counted() == 5; });
     co_await here.expected();
@@ -225,11 +226,11 @@ net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
     const auto increment = [](auto count) {
         count.increment(1);
     };
-    const auto known = co_await visits.update(increment, other, 5s);
+    const auto known = co_await visits.update(increment, other);
     BOOST_TEST(to_string(known) == "ok");
     const auto nothing = [](auto /*count*/) {
     };
-    const auto unchanged = co_await visits.update(nothing, other, 5s);
+    const auto unchanged = co_await visits.update(nothing, other);
     BOOST_TEST(to_string(unchanged) == "ok");
 
     const auto skipped = co_await std::move(early);
@@ -246,8 +247,8 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
         return !unstable::objects(*foreign).skipped_types().empty() && refuses_names(only, "node 2");
     });
     co_await here.expected();
-    const result<acknowledgements> holders =
-        co_await only->until_acknowledged(mark, consistency_level::others(1), std::chrono::milliseconds(50));
+    const result<acknowledgements> holders = co_await only->until_acknowledged(
+        mark, call_options(consistency_level::others(1), std::chrono::milliseconds(50)));
     BOOST_TEST(holders.value.others == 0U);
     co_await here.stop(only);
     BOOST_TEST(log.has("may be lost with this node"));

@@ -62,8 +62,11 @@ struct kv_lab : service_lab {
 
     [[nodiscard]] kv map(node_id id) { return *process(id).map_handle; }
 
-    log_index put(std::string_view key, std::string_view value, kv::time_to_live ttl = {}) {
-        return await(1, map(1).put(key, value, ttl)).value_or_throw().revision;
+    log_index put(std::string_view key, std::string_view value,
+                  std::optional<std::chrono::milliseconds> ttl = {}) {
+        return await(1, ttl ? map(1).put(key, value, expiry::after(*ttl)) : map(1).put(key, value))
+            .value_or_throw()
+            .revision;
     }
 
     /// Writes the keys 0, 1 and so on, one in each entry.
@@ -78,7 +81,7 @@ struct kv_lab : service_lab {
     }
 
     [[nodiscard]] std::optional<kv::item> get(node_id id, const std::string& key) {
-        return await(id, map(id).get(key)).value_or_throw().found;
+        return await(id, map(id).read(key)).value_or_throw().found;
     }
 
     /// The result lives as long as the node's process.

@@ -1,4 +1,4 @@
-// Tests of kv::with_lock() on three simulated nodes.
+// Tests of kv::with_lock() and kv::with_lease() on three simulated nodes.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
@@ -46,9 +46,11 @@ struct lock_lab : kv_lab {
         co_await net::sleep_for(who->time);
     }
 
-    [[nodiscard]] net::task<result<>> take(node_id on, contender& who, std::chrono::milliseconds lease) {
-        return map(on).with_lock("lock", who.name, lease,
-                                 [this, &who](const kv::held_lock& held) { return work(&who, &held); });
+    [[nodiscard]] net::task<result<>> take(node_id on, contender& who, std::chrono::milliseconds lease,
+                                           net::nanoseconds timeout = net::nanoseconds::max()) {
+        return map(on).with_lock(
+            "lock", who.name, lease, [this, &who](const kv::held_lock& held) { return work(&who, &held); },
+            timeout);
     }
 
     /// Asks for the lock, and waits until the group has the request.
@@ -76,6 +78,11 @@ struct lock_lab : kv_lab {
 [[nodiscard]] net::task<> work_with_cleanup(const kv::held_lock& /*held*/) {
     net::event stop;
     co_await net::shielded(clean_up_after(&stop), stop);
+}
+
+[[nodiscard]] net::task<> register_for(kv map, net::nanoseconds time, const kv::held_lease& held) {
+    co_await or_throw(map.put("worker", "idle", held.lease()));
+    co_await net::sleep_for(time);
 }
 
 [[nodiscard]] net::task<> give_up_after(net::task<result<>> request, net::nanoseconds time) {
@@ -171,13 +178,58 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_the_key_ends_the_holder_first, lock_lab) {
     const contender& ann = ask(3, "ann");
     const contender& bob = ask(2, "bob");
     world.pause(machine(3), 1min);
-    await(1, map(1).erase("lock")).throw_if_failed();
+    await(1, map(1).remove("lock")).throw_if_failed();
     world.run_for(500ms);
     BOOST_TEST(bob.held == nullptr);
     world.resume(machine(3));
     world.run_for(50ms);
     BOOST_TEST((bob.held != nullptr && ann.ended < bob.began));
     BOOST_TEST((await(ann.outcome).error == errc::interrupted));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_that_keeps_leases_also_ends_the_holder, lock_lab) {
+    const contender& ann = ask(3, "ann");
+    put("lock", "blocked");
+    BOOST_TEST((await(ann.outcome).error == errc::interrupted));
+    BOOST_TEST(!get(1, "lock").value().lease);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_timeout_limits_the_wait_but_not_the_work, lock_lab) {
+    contender ann{"ann", 5s};
+    const auto holding = spawn(at(1), take(1, ann, 1h, 1s));
+    world.run_for(20ms);
+    contender bob{"bob", 1s};
+    const net::nanoseconds asked = world.elapsed();
+    const result<> late = await(2, take(2, bob, 1h, 2s));
+    BOOST_TEST((late.outcome == outcome::rejected && late.error == net::errc::timed_out && bob.began == 0s));
+    BOOST_TEST((world.elapsed() >= asked + 2s && world.elapsed() < asked + 2100ms));
+    const contender& carol = ask(3, "carol", 1s);
+    BOOST_CHECK(await(holding));
+    BOOST_CHECK(await(carol.outcome));
+    BOOST_TEST((ann.ended >= ann.began + 5s && carol.began < ann.ended + 20ms));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_lease_lasts_as_long_as_its_work, lock_lab) {
+    const auto start = [&](std::chrono::milliseconds length) {
+        const auto running =
+            spawn(at(3), map(3).with_lease(length, std::bind_front(register_for, map(3), 10s)));
+        world.run_for(5s);
+        BOOST_REQUIRE(get(1, "worker"));
+        return running;
+    };
+    BOOST_CHECK(await(start(1s)));
+    BOOST_TEST(!get(1, "worker"));
+
+    const auto revoked = start(1h);
+    await(1, map(1).revoke(get(1, "worker").value().lease.value())).throw_if_failed();
+    const net::nanoseconds ended = world.elapsed();
+    BOOST_TEST((await(revoked).error == errc::interrupted && world.elapsed() < ended + 100ms));
+
+    const auto cut_off = start(1s);
+    partition({3});
+    BOOST_TEST((await(cut_off).outcome == outcome::unknown));
+    world.run_for(2s);
+    BOOST_TEST(!get(1, "worker"));
 }
 
 BOOST_FIXTURE_TEST_CASE(exceptions_and_cancellations_release_the_lock_at_once, lock_lab) {

@@ -19,7 +19,7 @@ BOOST_FIXTURE_TEST_CASE(every_node_reads_the_last_write, kv_lab) {
     const log_index revision = put("drink", "tea");
     BOOST_TEST(get(3, "drink").value().value == "tea");
     BOOST_TEST((get(2, "drink").value().revision == revision));
-    BOOST_TEST((await(2, map(2).erase("drink")).value.found == revision));
+    BOOST_TEST((await(2, map(2).remove("drink")).value.found == revision));
     BOOST_TEST(!get(3, "drink"));
 }
 
@@ -33,14 +33,15 @@ BOOST_FIXTURE_TEST_CASE(conditional_writes_need_the_present_revision, kv_lab) {
 
     const auto again = await(3, map(3).compare_and_set("lock", bob.value.found, "bob"));
     BOOST_TEST((again.value.revision > ann.value.revision));
-    BOOST_TEST(!await(2, map(2).erase("lock", ann.value.revision)));
-    BOOST_CHECK(await(3, map(3).erase("lock", again.value.revision)));
+    BOOST_TEST(!await(2, map(2).remove("lock", ann.value.revision)));
+    BOOST_CHECK(await(3, map(3).remove("lock", again.value.revision)));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_key_expires_unless_a_write_replaces_its_ttl, kv_lab) {
     put("brief", "1", 2s);
     put("kept", "1", 2s);
-    put("kept", "2");
+    await(1, map(1).put("kept", "2", expiry::never())).throw_if_failed();
+    put("brief", "2");
     put("long", "1", std::chrono::milliseconds::max());
     put("late", "1", 0s);
     BOOST_TEST(!get(2, "late"));
@@ -61,9 +62,9 @@ BOOST_FIXTURE_TEST_CASE(conditions_can_name_a_value_or_its_presence, kv_lab) {
     BOOST_TEST(!holds(kv::transaction().expect_present("lock").put("lock", "ann")));
     BOOST_TEST(!holds(kv::transaction().expect_value("lock", "").put("lock", "ann")));
     put("lock", "bob");
-    BOOST_TEST(!holds(kv::transaction().expect_value("lock", "ann").erase("lock")));
+    BOOST_TEST(!holds(kv::transaction().expect_value("lock", "ann").remove("lock")));
     BOOST_TEST(holds(kv::transaction().expect_present("lock").put("lock", "ann")));
-    BOOST_TEST(holds(kv::transaction().expect_value("lock", "ann").erase("lock")));
+    BOOST_TEST(holds(kv::transaction().expect_value("lock", "ann").remove("lock")));
     BOOST_TEST(!get(3, "lock"));
 }
 
@@ -71,16 +72,17 @@ BOOST_FIXTURE_TEST_CASE(a_ttl_can_be_read_and_set_without_the_value, kv_lab) {
     put("lock", "ann", 2s);
     world.run_for(500ms);
     kv::transaction renewal;
-    renewal.get("lock").set_ttl("lock", 5s).set_ttl("missing", 5s);
-    const kv::time_to_live left = await(2, map(2).commit(renewal)).value_or_throw().items.at(0).ttl;
+    renewal.read("lock").expire_after("lock", 5s).expire_after("missing", 5s);
+    const std::optional<std::chrono::milliseconds> left =
+        await(2, map(2).commit(renewal)).value_or_throw().items.at(0).ttl;
     BOOST_TEST((left > 1400ms && left <= 1500ms));
     BOOST_TEST(!get(3, "missing"));
     world.run_for(3s);
     BOOST_TEST(get(3, "lock").value().value == "ann");
-    BOOST_CHECK(await(2, map(2).commit(kv::transaction().set_ttl("lock", std::nullopt))));
+    BOOST_CHECK(await(2, map(2).commit(kv::transaction().persist("lock"))));
     world.run_for(3s);
     BOOST_TEST(!get(3, "lock").value().ttl);
-    BOOST_CHECK(await(2, map(2).commit(kv::transaction().set_ttl("lock", 0s))));
+    BOOST_CHECK(await(2, map(2).commit(kv::transaction().expire_after("lock", 0s))));
     BOOST_TEST(map(2).size() == 0U);
 }
 
@@ -109,12 +111,63 @@ BOOST_FIXTURE_TEST_CASE(a_prefix_is_listed_in_pages, kv_lab) {
     for (const char* const key : {"a", "b/3", "b/1", "b/2", "c"}) {
         put(key, "x");
     }
-    const auto first = await(2, map(2).list("b/", 2)).value.items;
-    BOOST_REQUIRE(first.size() == 2);
-    BOOST_TEST(first[0].key == "b/1");
-    const auto rest = await(3, map(3).list("b/", 2, first[1].key)).value.items;
-    BOOST_REQUIRE(rest.size() == 1);
-    BOOST_TEST(rest[0].key == "b/3");
+    const kv::page first = await(2, map(2).list("b/", std::nullopt, 2)).value;
+    BOOST_REQUIRE(first.items.size() == 2 && first.next);
+    BOOST_TEST(first.items[0].key == "b/1");
+    put("b/1", "between the pages");
+    const kv::page rest = await(3, map(3).list("b/", first.next, 1)).value;
+    BOOST_REQUIRE(rest.items.size() == 1 && !rest.next);
+    BOOST_TEST(rest.items[0].key == "b/3");
+    BOOST_TEST(describe(await(3, map(3).watch_prefix("b/", rest.watch_from).next())) ==
+               "changed b/1=between the pages");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_keeps_the_lease_or_the_ttl_and_a_read_shows_it, kv_lab) {
+    const lease_id lease = grant(2s);
+    const log_index first = await(1, map(1).put("worker", "idle", lease)).value_or_throw().revision;
+    BOOST_CHECK(await(2, map(2).compare_and_set("worker", first, "busy")));
+    put("worker", "idle");
+    BOOST_CHECK(await(2, map(2).put("worker", "busy", expiry::unless_set(1h))));
+    BOOST_TEST((get(3, "worker").value().lease == lease));
+    BOOST_TEST((await(3, map(3).commit(kv::transaction().read("worker"))).value.items.at(0).lease == lease));
+
+    BOOST_CHECK(await(2, map(2).put("window", "1", expiry::unless_set(2s))));
+    BOOST_CHECK(await(2, map(2).put("window", "2", expiry::unless_set(1h))));
+    BOOST_TEST(!get(3, "window").value().lease);
+    const log_index brief = put("brief", "1");
+    BOOST_TEST(await(2, map(2).expire_after("brief", 2s)).value.found == brief);
+    put("saved", "1", 2s);
+    BOOST_CHECK(await(2, map(2).persist("saved")));
+    BOOST_TEST(await(2, map(2).persist("missing")).value_or_throw().found == kv::absent);
+    world.run_for(2100ms);
+    BOOST_TEST((!get(3, "worker") && !get(3, "window") && !get(3, "brief") && get(3, "saved")));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_settles_its_outcome_when_the_majority_returns, kv_lab) {
+    put("count", "0");
+    int applied = 0;
+    // The first write reaches the followers' connections. The second one is lost with its leader's term.
+    for (const bool is_lost : {false, true}) {
+        const node_id leader = status(1).leader.node;
+        const std::array others{node_id(leader % 3 + 1), node_id((leader + 1) % 3 + 1)};
+        await(leader, map(leader).put("session", "open")).throw_if_failed();
+        const std::uint64_t unknown = status(leader).counters.unknown;
+        if (is_lost) {
+            partition({leader});
+        } else {
+            world.pause(machine(others[0]), 6s);
+            world.pause(machine(others[1]), 6s);
+        }
+        const auto adding = spawn(at(leader), map(leader).add("count", 1, 1min));
+        world.run_for(6s);
+        BOOST_TEST(status(leader).counters.unknown > unknown);
+        heal();
+        const result<kv::receipt> added = await(adding);
+        BOOST_TEST((added || (added.outcome == outcome::rejected && added.error == errc::unavailable)));
+        applied += added ? 1 : 0;
+        world.run_for(5s);
+        BOOST_TEST(get(leader, "count").value().value == std::to_string(applied));
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_snapshot_carries_revisions_and_deadlines, kv_lab) {
@@ -138,14 +191,14 @@ BOOST_FIXTURE_TEST_CASE(requests_fail_without_a_majority, kv_lab) {
     kill(2);
     kill(3);
     BOOST_TEST((await(1, map(1).put("drink", "coffee")).outcome == replication::outcome::unknown));
-    BOOST_TEST((await(1, map(1).get("drink")).error == errc::unavailable));
+    BOOST_TEST((await(1, map(1).read("drink")).error == errc::unavailable));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_transaction_writes_all_of_its_keys_or_none, kv_lab) {
     const log_index ann = put("ann", "10");
     const log_index bob = put("bob", "0");
     kv::transaction transfer;
-    transfer.expect("ann", ann).put("ann", "7").erase("bob").put("carol", "3").get("bob").get("carol");
+    transfer.expect("ann", ann).put("ann", "7").remove("bob").put("carol", "3").read("bob").read("carol");
     const auto refused = await(2, map(2).commit(kv::transaction(transfer).expect("bob", ann)));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::conflict));
     BOOST_TEST((refused.value.key == "bob" && refused.value.found == bob));
@@ -164,9 +217,15 @@ BOOST_FIXTURE_TEST_CASE(bad_requests_change_nothing, kv_lab) {
     BOOST_TEST((await(1, map(1).commit({})).error == errc::invalid_request));
     BOOST_TEST((await(1, map(1).grant(0s)).error == errc::invalid_request));
     BOOST_TEST(
-        (failure_of(1, discard(map(1).get("a", consistency_level::all))).code() == errc::invalid_options));
+        (failure_of(1, discard(map(1).read("a", consistency_level::all))).code() == errc::invalid_options));
+    causal_token token;
+    for (const call_options& options :
+         {call_options(consistency_level::all), call_options(consistency_level::majority, 1s, &token)}) {
+        BOOST_CHECK_EXCEPTION((void)map(1).put("a", "1", options), std::system_error,
+                              [](const auto& e) { return e.code() == errc::invalid_options; });
+    }
     put("large", std::string(command_bytes_max * 2 / 3, 'x'));
-    const auto read = await(1, map(1).commit(kv::transaction().put("a", "1").get("large").get("large")));
+    const auto read = await(1, map(1).commit(kv::transaction().put("a", "1").read("large").read("large")));
     BOOST_TEST((read.outcome == outcome::rejected && read.error == errc::limit_exceeded));
     BOOST_TEST(!get(1, "a"));
 }
@@ -174,7 +233,8 @@ BOOST_FIXTURE_TEST_CASE(bad_requests_change_nothing, kv_lab) {
 BOOST_FIXTURE_TEST_CASE(the_keys_of_a_lease_end_together, kv_lab) {
     const lease_id lease = grant(2s);
     await(2, map(2).commit(kv::transaction().put("a", "1", lease).put("b", "1", lease))).throw_if_failed();
-    kv::watcher changes = map(3).watch_prefix("", await(3, map(3).list("", 10)).value.watch_from);
+    kv::watcher changes =
+        map(3).watch_prefix("", await(3, map(3).list("", std::nullopt, 10)).value.watch_from);
     world.run_for(1500ms);
     BOOST_CHECK(await(3, map(3).renew(lease)));
     world.run_for(1900ms);
@@ -192,14 +252,15 @@ BOOST_FIXTURE_TEST_CASE(the_keys_of_a_lease_end_together, kv_lab) {
     BOOST_TEST(!get(1, "a"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_key_belongs_to_the_lease_of_its_last_write_even_after_a_snapshot, kv_lab) {
+BOOST_FIXTURE_TEST_CASE(a_key_belongs_to_the_last_lease_that_a_write_has_named_even_after_a_snapshot,
+                        kv_lab) {
     kill(3);
     world.run_for(1s);
     const lease_id first = grant(1h);
     const lease_id second = grant(1h);
     kv::transaction steps;
     steps.put("kept", "1", first).put("moved", "1", first).put("freed", "1", first).put("anew", "1", first);
-    steps.put("moved", "2", second).put("freed", "2").erase("anew").put("anew", "2");
+    steps.put("moved", "2", second).put("freed", "2", expiry::never()).remove("anew").put("anew", "2");
     await(1, map(1).commit(steps)).throw_if_failed();
     write_many(60);
     restart(3);
@@ -220,7 +281,7 @@ BOOST_FIXTURE_TEST_CASE(resolve_returns_the_result_of_the_write, kv_lab) {
         BOOST_REQUIRE((open.outcome == outcome::unknown));
         return await(2, map(2).resolve(open.value.id));
     };
-    const auto refused = settle(map(1).compare_and_set("drink", kv::absent, "milk", std::nullopt, 50us));
+    const auto refused = settle(map(1).compare_and_set("drink", kv::absent, "milk", call_options(50us)));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::conflict));
     BOOST_TEST((refused.value.key == "drink" && refused.value.found == before));
     const lease_id lease = settle(map(1).grant(1h, 50us)).value_or_throw().lease;
@@ -228,7 +289,7 @@ BOOST_FIXTURE_TEST_CASE(resolve_returns_the_result_of_the_write, kv_lab) {
     BOOST_TEST(get(3, "drink").value().revision == written.value_or_throw().revision);
 
     partition({1});
-    const auto lost = await(1, map(1).erase("drink"));
+    const auto lost = await(1, map(1).remove("drink"));
     BOOST_TEST((lost.outcome == outcome::unknown));
     world.run_for(2s);
     BOOST_TEST((await(2, map(2).resolve(lost.value.id)).outcome == outcome::rejected));
@@ -244,11 +305,11 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_restarts_alone_reads_its_disk, kv_lab) {
     black_out();
     restart(2);
     const kv_mirror& seen = mirror(2, "route");
-    const auto read = await(2, map(2).get("route", consistency_level::local));
+    const auto read = await(2, map(2).read("route", consistency_level::local));
     BOOST_TEST(read.value_or_throw().found.value().value == "north");
-    BOOST_TEST(await(2, map(2).list("", 100, std::nullopt, consistency_level::local)).value.items.size() ==
+    BOOST_TEST(await(2, map(2).list("", std::nullopt, 100, consistency_level::local)).value.items.size() ==
                26U);
-    BOOST_TEST((await(2, map(2).get("route")).error == errc::unavailable));
+    BOOST_TEST((await(2, map(2).read("route")).error == errc::unavailable));
     BOOST_TEST(seen.calls == (texts{"added route=north", "loaded"}));
 }
 
@@ -257,7 +318,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_without_the_data_does_not_take_it_for_empty, kv_l
     partition({2});
     restart(2, disk_image());
     const kv_mirror& seen = mirror(2, "route");
-    BOOST_TEST((await(2, map(2).get("route", consistency_level::local)).error == errc::unavailable));
+    BOOST_TEST((await(2, map(2).read("route", consistency_level::local)).error == errc::unavailable));
     BOOST_TEST(seen.calls.empty());
     heal();
     world.run_for(10s);
@@ -280,18 +341,18 @@ BOOST_AUTO_TEST_CASE(a_part_of_the_first_catch_up_is_not_taken_for_the_data) {
     here.restart(3);
     BOOST_TEST(here.status(3).applied.value > 0U);
     BOOST_TEST(
-        (here.await(3, here.map(3).get("route", consistency_level::local)).error == errc::unavailable));
+        (here.await(3, here.map(3).read("route", consistency_level::local)).error == errc::unavailable));
 }
 
 // --- Events.
 
 BOOST_FIXTURE_TEST_CASE(a_watcher_continues_a_read_on_another_node, kv_lab) {
     put("b/1", "old");
-    const log_index from = await(2, map(2).get("b/1")).value.watch_from;
+    const log_index from = await(2, map(2).read("b/1")).value.watch_from;
     put("b/1", "new");
     put("a", "other");
     put("b/2", "brief", 1s);
-    await(1, map(1).erase("b/1")).throw_if_failed();
+    await(1, map(1).remove("b/1")).throw_if_failed();
     world.run_for(100ms);
     kv::watcher changes = map(3).watch_prefix("b/", from);
     BOOST_TEST(describe(await(3, changes.next())) == "changed b/1=new, added b/2=brief, removed b/1");
@@ -343,13 +404,13 @@ BOOST_FIXTURE_TEST_CASE(a_snapshot_ends_a_watcher_and_is_one_call_for_a_subscrib
     for (const char* const key : {"r/gone", "r/new value", "r/same"}) {
         put(key, "1");
     }
-    kv::watcher changes = map(3).watch_prefix("r/", await(3, map(3).get("r/")).value.watch_from);
+    kv::watcher changes = map(3).watch_prefix("r/", await(3, map(3).read("r/")).value.watch_from);
     const kv_mirror& seen = mirror(3, "r/");
     world.run_for(100ms);
     kill_links(3);
     put("r/new value", "2");
     put("r/added", "1");
-    await(1, map(1).erase("r/gone")).throw_if_failed();
+    await(1, map(1).remove("r/gone")).throw_if_failed();
     write_many(60);
     heal();
     BOOST_TEST((failure_of(3, discard(changes.next())).code() == errc::compacted));
@@ -372,7 +433,7 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_loads_in_steps_while_keys_change, lone_kv_l
     // Changes keys on both sides of the scan. A node without a disk or a peer commits that within a few turns.
     seen.on_first_call = [&] {
         spawn(at(1),
-              map(1).commit(kv::transaction().erase("r/0").put("r/1", "2").erase("r/999").put("r/x", "1")));
+              map(1).commit(kv::transaction().remove("r/0").put("r/1", "2").remove("r/999").put("r/x", "1")));
     };
     world.run_for(1s);
     BOOST_TEST(seen.largest_call < 1200U);

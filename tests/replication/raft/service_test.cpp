@@ -132,7 +132,7 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
                 BOOST_TEST(mentions(refused.what(), missing), refused.what());
             }) <= 2 * election_timeout + 15ms));
             BOOST_TEST((here.propose(survivor, "honey").outcome == outcome::rejected));
-            here.await(survivor, here.group(survivor).allow_stale_read());
+            here.await(survivor, or_throw(here.group(survivor).catch_up(consistency_level::local)));
             BOOST_TEST(here.state(survivor).all() == here.written);
         }
     }
@@ -338,7 +338,8 @@ BOOST_AUTO_TEST_CASE(reads_fail_after_the_state_machine_has_thrown) {
     here.state(1).is_broken = true;
     BOOST_TEST((here.propose(1, "tea").outcome == outcome::unknown));
     BOOST_TEST(mentions(here.failure_of(1, or_throw(here.group(1).catch_up())).what(), "has a bug"));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).allow_stale_read()).what(), "has a bug"));
+    BOOST_TEST(mentions(here.failure_of(1, or_throw(here.group(1).catch_up(consistency_level::local))).what(),
+                        "has a bug"));
 }
 
 // --- Reads.

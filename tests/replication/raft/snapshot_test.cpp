@@ -47,7 +47,7 @@ net::task<std::uint64_t> uncompressed_size(std::string path) {
 }
 
 net::task<std::size_t> count_stale(lab_process* on) {
-    co_await on->groups.front().allow_stale_read();
+    co_await or_throw(on->groups.front().catch_up(consistency_level::local));
     co_return on->states.front()->list.size();
 }
 

@@ -64,7 +64,7 @@ net::task<> sign_off(node* self, net::event* stopping, consistency_level level) 
         count.increment();
     };
     object<counter> farewells = self->open<counter>("farewells");
-    const result<> written = co_await farewells.update(increment, level, 1h);
+    const result<> written = co_await farewells.update(increment, call_options(level, 1h));
     written.throw_if_failed();
 }
 
@@ -397,7 +397,7 @@ BOOST_AUTO_TEST_CASE(increments_are_combined_and_overtake_no_earlier_write) {
         const blockade busy(one);
         BOOST_TEST(one.remove<counter>("hits").is_ok());
         for (int round = 0; round < 20'000; ++round) {
-            BOOST_REQUIRE(one.increment("hits", 2) && one.increment("hits", -3));
+            BOOST_REQUIRE(one.increment("hits", 2) && one.decrement("hits", 3));
         }
     }
     BOOST_TEST(one.flush().is_ok());
@@ -464,7 +464,7 @@ BOOST_AUTO_TEST_CASE(a_sum_of_increments_does_not_wrap_around) {
         const blockade busy(one);
         BOOST_TEST((one.increment("hits", most) && one.increment("hits", 5)));
     }
-    BOOST_TEST((one.flush() && one.increment("hits", -most) && one.flush()));
+    BOOST_TEST((one.flush() && one.decrement("hits", most) && one.flush()));
     BOOST_TEST(count_at(one, "hits") == 5);
 }
 
@@ -473,17 +473,34 @@ BOOST_AUTO_TEST_CASE(only_the_first_increment_sets_the_deadline) {
     const auto deadline = [](node& self) {
         return self.open<counter>("hits").deadline().value_or(0);
     };
-    BOOST_TEST((one.increment("hits", 1, 1h) && one.flush()));
+    BOOST_TEST((one.increment("hits", 1, expiry::unless_set(1h)) && one.flush()));
     const std::uint64_t first = one.call(deadline).get();
-    BOOST_TEST((one.increment("hits", 1, 2h) && one.flush()));
+    BOOST_TEST((one.increment("hits", 1, expiry::unless_set(2h)) && one.flush()));
     BOOST_TEST((first != 0 && one.call(deadline).get() == first));
+}
+
+BOOST_AUTO_TEST_CASE(a_thread_refuses_negative_amounts_and_sets_deadlines_as_an_object_does) {
+    node_thread one(options_of(1), quiet());
+    const auto is_negative = [](const std::system_error& e) {
+        return e.code() == crdt::errc::negative_amount;
+    };
+    BOOST_CHECK_EXCEPTION((void)one.increment("hits", -5), std::system_error, is_negative);
+    BOOST_CHECK_EXCEPTION((void)one.decrement("hits", -5), std::system_error, is_negative);
+    const auto deadline = [&] {
+        return one.call([](node& self) { return self.open<counter>("hits").deadline().value_or(0); }).get();
+    };
+    BOOST_TEST(one.increment("hits", 1, expiry::after(1h)).is_ok());
+    const std::uint64_t first = deadline();
+    BOOST_TEST((first != 0 && one.increment("hits", 1, expiry::after(2h)) && deadline() > first));
+    BOOST_TEST((one.persist<counter>("hits") && deadline() == 0 && count_at(one, "hits") == 2));
 }
 
 BOOST_AUTO_TEST_CASE(increments_that_cancel_out_are_no_failure) {
     node_thread one(options_of(1), quiet());
     {
         const blockade busy(one);
-        BOOST_TEST((one.increment("hits", 1, 1h) && one.increment("hits", -1, 1h)));
+        BOOST_TEST((one.increment("hits", 1, expiry::unless_set(1h)) && one.decrement("hits", 1) &&
+                    one.increment("idle", 0, expiry::unless_set(1h))));
     }
     BOOST_TEST(one.flush().is_ok());
     BOOST_TEST(count_at(one, "hits") == 0);

@@ -40,10 +40,10 @@ BOOST_AUTO_TEST_CASE(views_show_the_present_keys_and_then_changes_removals_and_e
     BOOST_TEST((first.exists() && *first == "1"));
     const std::string& copied = routes->get("route:a");
 
-    here.commit(raft::kv::transaction().erase("route:a").put("route:ab", "2"));
+    here.commit(raft::kv::transaction().remove("route:a").put("route:ab", "2"));
     BOOST_TEST(eventually([&] { return routes->get("route:ab") == "2" && !one.read().exists(); }));
     BOOST_TEST((!routes->contains("route:a") && copied == "1"));
-    here.commit(raft::kv::transaction().put("route:b", "brief", 20ms));
+    here.commit(raft::kv::transaction().put("route:b", "brief", expiry::after(20ms)));
     BOOST_TEST(eventually([&] { return routes->size() == 1; }));
 }
 

@@ -23,7 +23,7 @@ struct placed_thread {
 
     void count(const std::string& key) {
         const auto write = [&](node&) {
-            return space->update(add.value(), key, 1, consistency_level::all, 1min);
+            return space->update(add.value(), key, 1, call_options(consistency_level::all, 1min));
         };
         thread.call(write).get().throw_if_failed();
     }
@@ -72,7 +72,7 @@ BOOST_AUTO_TEST_CASE(a_view_opens_with_all_slices_of_a_large_collection) {
                     }}));
     const auto add = [&](int last) {
         const auto write = [&](node&) {
-            return space->update(*add_up_to, "large", last, consistency_level::all, 1min);
+            return space->update(*add_up_to, "large", last, call_options(consistency_level::all, 1min));
         };
         one.call(write).get().throw_if_failed();
     };

@@ -34,7 +34,7 @@ public:
             } else if (choice < 75) {
                 transfer();
             } else if (choice < 80) {
-                static_cast<void>(two.increment("count:brief", 1, 1ms));
+                static_cast<void>(two.increment("count:brief", 1, expiry::unless_set(1ms)));
             } else if (choice < 82 && (!two.flush(1min) || counts_->get(own).value() != own_count)) {
                 return "a flush has not shown this thread's increments";
             } else if (choice == 82 && !is_new_view_balanced()) {

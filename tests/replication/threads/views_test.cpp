@@ -109,7 +109,8 @@ struct gauge_lab {
                self.open<gauge>(key).update([level](gauge& state, const auto&) { return state = {level}; });
                return self.list<gauge>("");
            })
-            .get();
+            .get()
+            .throw_if_failed();
     }
 
     thread_options counting_restarts() {
@@ -246,7 +247,8 @@ BOOST_AUTO_TEST_CASE(objects_disappear_at_their_deadline_even_while_the_node_is_
     const view<counter> hits = one.view_of<counter>("hits");
     const prefix_view<counter> all = one.view_of_prefix<counter>("");
     const auto began = std::chrono::steady_clock::now();
-    BOOST_TEST((one.increment("hits", 1, 200ms) && one.increment("later", 1, 1h) && one.flush()));
+    BOOST_TEST((one.increment("hits", 1, expiry::unless_set(200ms)) &&
+                one.increment("later", 1, expiry::unless_set(1h)) && one.flush()));
     const blockade busy(one);
     BOOST_TEST(eventually([&] { return hits->value() == 0; }));
     BOOST_TEST((std::chrono::steady_clock::now() - began >= 150ms));

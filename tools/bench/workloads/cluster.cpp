@@ -95,7 +95,7 @@ net::task<> write_and_report(net::scope& children, server_run* run, replication:
     // For each writer, the number of the next value expected.
     std::vector<std::uint64_t> next(run->wanted.parallel);
     write_detector detector(run->wanted);
-    const replication::subscription watching = node->on_change(
+    const replication::subscription watching = node->on_any_change(
         [&](const replication::change& change) {
             const std::optional<visible_write> write = detector.see(change);
             if (write && write->number >= next.at(write->writer)) {

@@ -74,7 +74,7 @@ private:
 
 net::task<> watch_values(net::scope& children, client_run* run, replication::node* node,
                          clock_difference* clocks, net::stream* server, watcher* seen) {
-    const replication::subscription watching = node->on_change(
+    const replication::subscription watching = node->on_any_change(
         [seen](const replication::change& change) { seen->see(change); }, replication::change_source::remote);
     children.spawn(node->run());
     children.spawn(clocks->keep_measuring());

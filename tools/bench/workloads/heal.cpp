@@ -75,8 +75,8 @@ net::task<> serve_requests(net::scope& children, server_run* run, replication::n
             change_objects(*run, *node, round++);
         } else {
             const replication::write_mark all = node->mark();
-            const auto sent =
-                co_await node->until_acknowledged(all, replication::consistency_level::others(1), 1h);
+            const auto sent = co_await node->until_acknowledged(
+                all, replication::call_options(replication::consistency_level::others(1), 1h));
             sent.throw_if_failed();
         }
         co_await client->write(bytes);

@@ -44,8 +44,8 @@ void object_writer::write(std::uint64_t number, const std::string& payload) {
 
 net::task<replication::result<replication::acknowledgements>>
 object_writer::until_acknowledged(const replication::consistency_level& level) {
-    return replication::detail::acknowledge_writes(&node_, type_.id(), /*has_own_delta=*/true, level,
-                                                   std::chrono::days(7));
+    return replication::detail::acknowledge_writes(&node_, type_.id(), /*has_own_delta=*/true,
+                                                   replication::call_options(level, std::chrono::days(7)));
 }
 
 std::vector<std::byte> object_writer::encoded_state() const {

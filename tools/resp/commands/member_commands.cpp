@@ -105,7 +105,7 @@ net::task<std::string> find_needed_vote(replication::raft::group keys) {
         co_return std::string();
     }
     if (!keys.status().is_running && keys.status().failure.empty()) {
-        co_await keys.allow_stale_read();
+        co_await replication::or_throw(keys.catch_up(replication::consistency_level::local));
     }
     const replication::raft::group_status now = keys.status();
     // The leader may have promoted a joining learner already.

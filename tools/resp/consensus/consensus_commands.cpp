@@ -79,7 +79,7 @@ net::task<> consensus_exists(raft::kv keys, call c) {
 /// Also runs PTTL. It goes through the log, since only an entry brings the group's time up to date.
 net::task<> consensus_ttl(raft::kv keys, call c) {
     raft::kv::transaction steps;
-    steps.get(c[1]);
+    steps.read(c[1]);
     const kv_result done = co_await keys.commit(steps);
     if (!done) {
         refuse(cluster_down(done.reason));
@@ -99,9 +99,10 @@ net::task<> consensus_set(raft::kv keys, call c) {
     if (options.keeps_deadline) {
         refuse_option("KEEPTTL", "a SET of a consensus key always replaces its time to live");
     }
-    raft::kv::time_to_live ttl;
+    auto ends = replication::expiry::never();
     if (options.unit) {
-        ttl = ttl_argument(c, options.time, *options.unit, positive_time_argument);
+        ends =
+            replication::expiry::after(ttl_argument(c, options.time, *options.unit, positive_time_argument));
     }
     raft::kv::transaction steps;
     if (options.only_new) {
@@ -112,9 +113,9 @@ net::task<> consensus_set(raft::kv keys, call c) {
         steps.expect_value(c[1], *options.only_equal);
     }
     if (options.gets) {
-        steps.get(c[1]);
+        steps.read(c[1]);
     }
-    steps.put(c[1], c[2], ttl);
+    steps.put(c[1], c[2], ends);
     const kv_result done = co_await commit_write(keys, c, steps);
     if (options.gets) {
         reply_item(c.reply, done.value.items.front());
@@ -133,7 +134,7 @@ net::task<> consensus_setnx(raft::kv keys, call c) {
 template <const time_unit& Unit>
 net::task<> consensus_setex(raft::kv keys, call c) {
     raft::kv::transaction steps;
-    steps.put(c[1], c[3], ttl_argument(c, c[2], Unit, positive_time_argument));
+    steps.put(c[1], c[3], replication::expiry::after(ttl_argument(c, c[2], Unit, positive_time_argument)));
     [[maybe_unused]] const kv_result done = co_await commit_write(keys, c, steps);
     c.reply.ok();
 }
@@ -146,7 +147,7 @@ net::task<> consensus_del(raft::kv keys, call c) {
     } else if (c.count() != 2) {
         refuse("ERR expected DELEX key [IFEQ value]");
     }
-    steps.erase(c[1]);
+    steps.remove(c[1]);
     const kv_result done = co_await commit_write(keys, c, steps);
     c.reply.integer(done && done.value.found != raft::kv::absent ? 1 : 0);
 }
@@ -175,14 +176,14 @@ net::task<> consensus_expire(raft::kv keys, call c) {
         refuse_option(c[3], "the time to live of a consensus key can be set only without NX, XX, GT and LT");
     }
     raft::kv::transaction steps;
-    steps.expect_present(c[1]).set_ttl(c[1], ttl_argument(c, c[2], Unit, time_argument));
+    steps.expect_present(c[1]).expire_after(c[1], ttl_argument(c, c[2], Unit, time_argument));
     const kv_result done = co_await commit_write(keys, c, steps);
     c.reply.integer(done ? 1 : 0);
 }
 
 net::task<> consensus_persist(raft::kv keys, call c) {
     raft::kv::transaction steps;
-    steps.get(c[1]).set_ttl(c[1], std::nullopt);
+    steps.read(c[1]).persist(c[1]);
     const kv_result done = co_await commit_write(keys, c, steps);
     c.reply.integer(done.value.items.front().ttl ? 1 : 0);
 }
@@ -231,7 +232,7 @@ constexpr auto consensus_commands = std::to_array<consensus_command>({
 
 net::task<std::optional<raft::kv::item>> read_consensus_key(raft::kv keys, std::string_view key,
                                                             replication::consistency_level level) {
-    net::task<replication::result<raft::kv::lookup>> request = keys.get(std::string(key), level);
+    net::task<replication::result<raft::kv::lookup>> request = keys.read(std::string(key), level);
     replication::result<raft::kv::lookup> read = co_await std::move(request);
     if (!read) {
         refuse(cluster_down(read.reason));

@@ -239,7 +239,7 @@ net::task<placed_connection::response> placed_connection::send(std::uint32_t sha
         wanted.commands.push_back(each->request);
     }
     const replication::operation_kind kind = operation_kind_of(*series.front()->what);
-    const replication::request_options extras{.token = &seen_, .shard = shard};
+    const replication::raw_options extras{.token = &seen_, .shard = shard};
     const std::uint64_t part = raw_.token_part(shard);
     net::task<replication::result<replication::operation_reply>> request =
         raw_.call_raw(keys_.operation(), kind, {}, wanted.encode(), replication::consistency_level::local,
@@ -311,7 +311,7 @@ net::task<> placed_connection::count_copies(std::uint32_t shard, replication::co
     // The replica first waits for the token. The level of a write without commands then covers all that it has.
     replication::causal_token token;
     token.set_part(raw_.token_part(shard), written_.part(raw_.token_part(shard)));
-    const replication::request_options extras{.token = &token, .shard = shard};
+    const replication::raw_options extras{.token = &token, .shard = shard};
     net::task<replication::result<replication::operation_reply>> request =
         raw_.call_raw(keys_.operation(), replication::operation_kind::shrink, {}, placed_request().encode(),
                       wanted, timeout, extras);

@@ -607,9 +607,11 @@ net::task<bool> client_connection::wait_for_copies(const outcome& asked) {
         if (counts_peers) {
             return count_reachable(node, asked.nodes, timeout, copies);
         }
-        return count_copies(state_.needs_barrier ? node.write_barrier(wanted, timeout)
-                                                 : node.until_acknowledged(asked.mark, wanted, timeout),
-                            copies);
+        return count_copies(
+            state_.needs_barrier
+                ? node.write_barrier(replication::call_options(wanted, timeout))
+                : node.until_acknowledged(asked.mark, replication::call_options(wanted, timeout)),
+            copies);
     };
     const net::monotonic_time due = net::later(loop_.now(), asked.at_most);
     // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.

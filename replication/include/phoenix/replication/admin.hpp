@@ -13,6 +13,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/context.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/events.hpp>
 #include <phoenix/replication/options.hpp>
@@ -203,7 +204,7 @@ public:
     /// that can vote creates the list. Throws errc::unavailable with the reason if node::run() is not active, if the
     /// list cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to
     /// each group.
-    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
+    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = replication::default_timeout);
 
     /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
     /// again. Await this after node::caught_up(), before the program reports that it is ready. Otherwise, a rolling

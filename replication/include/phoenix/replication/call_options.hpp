@@ -11,13 +11,15 @@
 
 #include <chrono>
 #include <optional>
+#include <string_view>
 
 namespace phoenix::replication {
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
 /// A level or a duration converts to call_options. It has constructors because g++ miscompiles some braces in the
-/// operand of co_await (docs/reference/building.md).
+/// operand of co_await (docs/reference/building.md). A call throws errc::invalid_options for an option that it cannot
+/// honour; docs/reference/api.md lists the options that each kind of state takes.
 struct call_options {
     constexpr call_options() noexcept = default;
 
@@ -38,5 +40,24 @@ struct call_options {
     /// token names. Afterwards, the token also names what the call has written or read.
     causal_token* token = nullptr;
 };
+
+namespace detail {
+
+// These functions throw errc::invalid_options with the name of the `call`.
+
+/// Returns the timeout of a call that takes neither a level nor a token.
+[[nodiscard]] net::nanoseconds only_timeout(const call_options& options, std::string_view call);
+
+/// Returns the level of a barrier, which would do nothing without one.
+[[nodiscard]] consistency_level required_level(const call_options& options, std::string_view call);
+
+void expect_no_token(const call_options& options, std::string_view call);
+
+/// Returns the level of a call on a CRDT.
+[[nodiscard]] constexpr consistency_level level_or_local(const call_options& options) noexcept {
+    return options.level.value_or(consistency_level::local);
+}
+
+} // namespace detail
 
 } // namespace phoenix::replication

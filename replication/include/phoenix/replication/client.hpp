@@ -19,6 +19,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/accept_clients.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/store/object_patch.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
@@ -86,13 +87,6 @@ struct client_options {
     void validate() const;
 };
 
-struct client_write_options {
-    /// The members that must acknowledge the write. consistency_level::local is the member that applies it.
-    consistency_level wanted = consistency_level::local;
-    /// The time to wait for a link and for the level. The member's answer may take link_options::silence_max longer.
-    net::nanoseconds timeout = std::chrono::seconds(5);
-};
-
 struct client_status {
     /// The id of the linked member; 0 if there is none.
     node_id member = 0;
@@ -139,18 +133,18 @@ public:
         return client_object<T>(*this, std::move(key));
     }
 
-    /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
+    /// Like node::on_change_prefix(). `on_loaded` refers to the present copy, which is empty before caught_up().
     template <detail::checked_crdt T, class Callback>
-    [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
-                                         std::function<void()> on_loaded = {}) {
+    [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
+                                                std::function<void()> on_loaded = {}) {
         type_registry::declare_opened<T>();
         return detail::watch_prefix<stored_type<T>>(changes(), objects().types().at<stored_type<T>>(),
                                                     std::move(prefix), std::move(callback),
                                                     std::move(on_loaded));
     }
 
-    /// Calls `callback` for every object that changes or expires. A removed object is reported with an empty state.
-    [[nodiscard]] subscription on_change(change_callback callback);
+    /// Like node::on_any_change(). A removed object is reported with an empty state.
+    [[nodiscard]] subscription on_any_change(change_callback callback);
 
     /// Returns the member's time in microseconds since 1970, late by the delay of the link; 0 before the first link.
     [[nodiscard]] std::uint64_t cluster_time() const noexcept;
@@ -169,7 +163,7 @@ private:
     friend class client_object;
     friend struct unstable;
 
-    [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, const call_options& options);
     /// The copy, including expired objects. Valid until the caller is suspended.
     [[nodiscard]] const object_store& objects() const noexcept;
     [[nodiscard]] change_feed& changes() noexcept;
@@ -185,6 +179,9 @@ private:
 /// write has the error errc::unavailable if it may succeed later, errc::limit_exceeded if it is too large, and
 /// errc::invalid_request otherwise. An unconfirmed one has errc::level_not_met, and an unknown one
 /// net::errc::timed_out, errc::closed or errc::interrupted.
+///
+/// The level `local` is the member that applies the write. The timeout covers the wait for a link and for the level;
+/// the member's answer may take link_options::silence_max longer. A client takes no token.
 template <detail::checked_crdt T>
 class client_object {
 public:
@@ -218,43 +215,43 @@ public:
     [[nodiscard]] const value_type* operator->() const { return &read(); }
 
     /// Like object::on_change(). After a switch to another member, it reports the difference between the two copies.
-    /// Throws like read().
+    /// `on_loaded` refers to the present copy, which is empty before client::caught_up(). Throws like read().
     template <class Callback>
-    [[nodiscard]] subscription on_change(Callback callback) const {
+    [[nodiscard]] subscription on_change(Callback callback, std::function<void()> on_loaded = {}) const {
         owner_->expect_followed(*type_, key_);
         if constexpr (std::is_invocable_v<Callback&, const value_type&>) {
-            return detail::subscribe(
+            return detail::watch(
                 owner_->changes(), *type_, key_,
-                [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); });
+                [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); },
+                std::move(on_loaded));
         } else {
-            return detail::watch_object<stored_type<T>>(owner_->changes(), *type_, key_,
-                                                        owner_->objects().read<stored_type<T>>(key_),
-                                                        owner_->cluster_time(), std::move(callback));
+            return detail::watch_object<stored_type<T>>(owner_->changes(), *type_, key_, std::move(callback),
+                                                        std::move(on_loaded));
         }
     }
 
     /// Lets the member apply an operation. The member replaces its timestamps, so they may be left empty.
     template <class Value = value_type>
     [[nodiscard]] net::task<result<>> update(const typename Value::operation& operation,
-                                             const client_write_options& options = {}) const {
+                                             const call_options& options = {}) const {
         return write({.operation = crdt::encode(operation)}, options);
     }
 
     /// These three act like the functions of object.hpp at the member. They succeed if there is no such object, and are
     /// rejected if the type does not support them.
-    [[nodiscard]] net::task<result<>> remove(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> remove(const call_options& options = {}) const {
         return write({.action = codec::client_action::remove}, options);
     }
 
     [[nodiscard]] net::task<result<>> expire_after(std::chrono::microseconds time,
-                                                   const client_write_options& options = {}) const {
+                                                   const call_options& options = {}) const {
         const auto lifetime = std::clamp<std::int64_t>(time.count(), 0, codec::client_write::lifetime_us_max);
         return write(
             {.action = codec::client_action::expire, .lifetime_us = static_cast<std::uint64_t>(lifetime)},
             options);
     }
 
-    [[nodiscard]] net::task<result<>> persist(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> persist(const call_options& options = {}) const {
         return write({.action = codec::client_action::persist}, options);
     }
 
@@ -264,8 +261,7 @@ private:
     client_object(client& owner, std::string key)
         : owner_(&owner), type_(&owner.objects().types().at<stored_type<T>>()), key_(std::move(key)) {}
 
-    [[nodiscard]] net::task<result<>> write(codec::client_write message,
-                                            const client_write_options& options) const {
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, const call_options& options) const {
         message.type = type_->id();
         message.key = key_;
         return owner_->write(std::move(message), options);

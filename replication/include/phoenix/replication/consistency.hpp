@@ -1,10 +1,10 @@
 // Consistency levels and causal tokens: the guarantees for which a read or a write can wait.
 //
 //   const auto increment = [](auto counter) { counter.increment(); };
-//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority, 50ms);
+//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority);
 //   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
 //
-//   const auto fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
+//   const auto fresh = co_await other.read_barrier(consistency_level::majority);      // on any node
 //   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
 //
 // docs/guides/consistency.md lists the failures that a write survives at each level.

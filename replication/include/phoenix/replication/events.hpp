@@ -4,7 +4,7 @@
 //       for (const std::string& name : event.removed) { ... }
 //       if (event.kind == change_kind::expired) { ... }
 //   });
-//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//   subscription any = node.on_any_change([](const change& seen) { ... seen.state<counter>() ... });
 //
 // docs/guides/events.md describes when callbacks run.
 #pragma once
@@ -48,7 +48,7 @@ private:
 
 /// The effect of a change on an object as a whole.
 enum class change_kind : std::uint8_t {
-    added,   ///< the object is new, has returned, or existed when a subscription to its prefix began
+    added,   ///< the object is new, has returned, or existed when the subscription began
     changed, ///< the object existed before, and still exists
     removed, ///< the object was removed, or has lost its last element
     expired, ///< the deadline has passed

@@ -3,9 +3,9 @@
 //   using cart = set<std::string>;
 //   keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
 //   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
-//   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority);
 //   written.throw_if_failed();
-//   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
+//   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority);
 //   if (found) { std::cout << found.value.contains("tea"); }
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument.
@@ -18,8 +18,10 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/raw_keyspace.hpp>
+#include <phoenix/replication/expiry.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
@@ -68,24 +70,6 @@ struct keyspace_options {
 
 /// Numbers of shards, each below keyspace_options::shards.
 using shard_list = std::vector<std::uint32_t>;
-
-struct request_options {
-    /// The token of a client, which must outlive the task. The replica first waits until it has everything that the
-    /// token names in its shard. Afterwards, the token also names what the request has written or read. If no replica
-    /// reaches the token, the request is rejected like node::reach().
-    causal_token* token = nullptr;
-    /// Makes update() and shrink() also call object::expire_after(), in the same step.
-    std::optional<std::chrono::microseconds> lifetime = {};
-    /// Makes update() and shrink() apply `lifetime` only to an object without a deadline, such as one that is new or
-    /// has expired.
-    bool keeps_deadline = false;
-    /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
-    /// usual choice.
-    node_id preferred = 0;
-    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below
-    /// keyspace_options::shards.
-    std::optional<std::uint32_t> shard = {};
-};
 
 namespace detail {
 
@@ -141,6 +125,14 @@ public:
     /// The value of keyspace::update().
     using value_type = std::conditional_t<std::is_void_v<Result>, acknowledgements, Result>;
 
+    /// Returns the same operation, whose first attempt goes to this replica, unless it is unreachable, is suspected or
+    /// has disk trouble. 0 stands for the usual choice.
+    [[nodiscard]] keyspace_operation preferring(node_id replica) const noexcept {
+        keyspace_operation made = *this;
+        made.preferred_ = replica;
+        return made;
+    }
+
 private:
     static_assert(
         std::is_void_v<Result> || (crdt::byte_value<value_type> && std::default_initializable<value_type>),
@@ -151,6 +143,7 @@ private:
     explicit keyspace_operation(std::uint64_t id) noexcept : id_(id) {}
 
     std::uint64_t id_;
+    node_id preferred_ = 0;
 };
 
 class keyspace : private raw_keyspace {
@@ -223,7 +216,7 @@ public:
     }
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
-    /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
+    /// until the timeout. If the task is cancelled, the outcome is unknown. The task throws
     /// errc::invalid_options if the level needs more nodes than keyspace_options::factor.
     ///
     /// If the operation has no result, the value names the replicas that have acknowledged the write. Otherwise, the
@@ -236,85 +229,99 @@ public:
     template <class T, class Argument, class Result>
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     update(keyspace_operation<T, Argument, Result> what, std::string key,
-           const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
-           request_options extras = {}) {
-        return value_after<Result>(call_raw(what.id_, operation_kind::update, std::move(key),
-                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
+           const std::type_identity_t<Argument>& argument, const call_options& options = {}) {
+        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::update, std::move(key),
+                                           crdt::detail::encode_message(argument), std::nullopt, options));
+    }
+
+    /// Like the function above, and sets the deadline in the same step.
+    template <class T, class Argument, class Result>
+    [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
+    update(keyspace_operation<T, Argument, Result> what, std::string key,
+           const std::type_identity_t<Argument>& argument, expiry ends, const call_options& options = {}) {
+        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::update, std::move(key),
+                                           crdt::detail::encode_message(argument), ends, options));
     }
 
     /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
     template <class T, class Argument, class Result>
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     shrink(keyspace_operation<T, Argument, Result> what, std::string key,
-           const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
-           request_options extras = {}) {
-        return value_after<Result>(call_raw(what.id_, operation_kind::shrink, std::move(key),
-                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
+           const std::type_identity_t<Argument>& argument, const call_options& options = {}) {
+        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::shrink, std::move(key),
+                                           crdt::detail::encode_message(argument), std::nullopt, options));
+    }
+
+    template <class T, class Argument, class Result>
+    [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
+    shrink(keyspace_operation<T, Argument, Result> what, std::string key,
+           const std::type_identity_t<Argument>& argument, expiry ends, const call_options& options = {}) {
+        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::shrink, std::move(key),
+                                           crdt::detail::encode_message(argument), ends, options));
     }
 
     /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
     template <crdt::removable T>
-    [[nodiscard]] net::task<result<acknowledgements>>
-    remove(std::string key, consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
-        return remove_raw(type_of<T>(), std::move(key), wanted, timeout, extras);
+    [[nodiscard]] net::task<result<acknowledgements>> remove(std::string key,
+                                                             const call_options& options = {}) {
+        return remove_raw(type_of<T>(), std::move(key), detail::level_or_local(options), options.timeout,
+                          {.token = options.token});
     }
 
     /// Like update(), but calls object::expire_at(). The value is false if the object is empty or has expired.
     template <replication::detail::checked_crdt T>
         requires expirable<stored_type<T>>
     [[nodiscard]] net::task<result<bool>> expire_at(std::string key, std::uint64_t cluster_time,
-                                                    consistency_level wanted, net::nanoseconds timeout,
-                                                    request_options extras = {}) {
-        extras.lifetime.reset();
-        return change_deadline(type_of<T>(), std::move(key), cluster_time, wanted, timeout, extras);
+                                                    const call_options& options = {}) {
+        return change_deadline(type_of<T>(), std::move(key), cluster_time, std::nullopt, options);
     }
 
     /// Like expire_at(), but relative to the time at which the replica carries it out.
     template <replication::detail::checked_crdt T>
         requires expirable<stored_type<T>>
     [[nodiscard]] net::task<result<bool>> expire_after(std::string key, std::chrono::microseconds time,
-                                                       consistency_level wanted, net::nanoseconds timeout,
-                                                       request_options extras = {}) {
-        extras.lifetime = time;
-        return change_deadline(type_of<T>(), std::move(key), 0, wanted, timeout, extras);
+                                                       const call_options& options = {}) {
+        return change_deadline(type_of<T>(), std::move(key), 0, time, options);
     }
 
     /// Like expire_at(), but removes the deadline.
     template <replication::detail::checked_crdt T>
-    [[nodiscard]] net::task<result<bool>> persist(std::string key, consistency_level wanted,
-                                                  net::nanoseconds timeout, request_options extras = {}) {
-        return expire_at<T>(std::move(key), replication::detail::no_expiry, wanted, timeout, extras);
+    [[nodiscard]] net::task<result<bool>> persist(std::string key, const call_options& options = {}) {
+        return expire_at<T>(std::move(key), replication::detail::no_expiry, options);
     }
 
     // --- Reads.
 
     /// Returns a copy of an object, from a replica that has caught up with as many replicas as the level requires. The
-    /// read is rejected if this takes longer than `timeout`. The value is bottom then, and if the object does not exist
-    /// or has expired. The errors are those of update(). The task throws errc::invalid_options for a durable level.
+    /// read is rejected if this takes longer than the timeout. The value is bottom then, and if the object does not
+    /// exist or has expired. The errors are those of update(). The task throws errc::invalid_options for a durable
+    /// level.
     template <replication::detail::checked_crdt T>
-    [[nodiscard]] net::task<result<value_of<T>>> read(std::string key, consistency_level wanted,
-                                                      net::nanoseconds timeout, request_options extras = {}) {
-        auto found = co_await read_raw(type_of<T>(), std::move(key), wanted, timeout, extras);
+    [[nodiscard]] net::task<result<value_of<T>>> read(std::string key, call_options options = {}) {
+        const consistency_level wanted = detail::level_or_local(options);
+        const raw_options extras{.token = options.token};
+        auto found = co_await read_raw(type_of<T>(), std::move(key), wanted, options.timeout, extras);
         value_of<T> content = decode_value<T>(found.value);
         co_return result<value_of<T>>(std::move(found), std::move(content));
     }
 
     /// Like read(), but returns object::deadline(). Subtract node::cluster_time() to get the time to live.
     template <replication::detail::checked_crdt T>
-    [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
-    deadline(std::string key, consistency_level wanted, net::nanoseconds timeout,
-             request_options extras = {}) {
-        return read_deadline(type_of<T>(), std::move(key), wanted, timeout, extras);
+    [[nodiscard]] net::task<result<std::optional<std::uint64_t>>> deadline(std::string key,
+                                                                           const call_options& options = {}) {
+        return read_deadline(type_of<T>(), std::move(key), detail::level_or_local(options), options.timeout,
+                             {.token = options.token});
     }
 
     /// Like node::list(). A page merges the keys of all shards, or asks only one if the prefix contains a tag. The
     /// level and the timeout apply to each request to a shard. A failure names the shard; try the same page again. A
     /// listing waits for a token, but does not extend it.
     template <replication::detail::checked_crdt T>
-    [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
-                                                   std::size_t limit, consistency_level wanted,
-                                                   net::nanoseconds timeout, request_options extras = {}) {
-        return list_raw(&type_of<T>(), std::move(prefix), std::move(after), limit, wanted, timeout, extras);
+    [[nodiscard]] net::task<result<key_page>>
+    list(std::string prefix, std::optional<std::string> after = std::nullopt, std::size_t limit = 1000,
+         const call_options& options = {}) {
+        return list_raw(&type_of<T>(), std::move(prefix), std::move(after), limit,
+                        detail::level_or_local(options), options.timeout, {.token = options.token});
     }
 
     /// Returns the object in this node's copy of its shard, which may be incomplete (see status()). Returns null if
@@ -330,31 +337,27 @@ public:
         }
     }
 
-    // --- Barriers. They ask all `shards` at once, so `timeout` bounds the whole call. If the cluster has fewer members
-    // than the level needs, all replicas are enough. A failure is `rejected`: its value lists the shards that have
-    // failed, in the given order, and its reason names them and the missing nodes. See request_options for `token`.
+    // --- Barriers. They ask all `shards` at once, so the timeout bounds the whole call. If the cluster has fewer
+    // members than the level needs, all replicas are enough. A failure is `rejected`: its value lists the shards that
+    // have failed, in the given order, and its reason names them and the missing nodes. They need a level.
 
-    /// Like node::read_barrier(). Later requests with `token` see the writes that it has found, at any level.
-    [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, consistency_level wanted,
-                                                             net::nanoseconds timeout,
-                                                             causal_token* token = nullptr);
+    /// Like node::read_barrier(). Later requests with the token see the writes that it has found, at any level.
+    [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, const call_options& options);
 
-    /// Like node::write_barrier(): waits until everything that `token` names in these shards meets the level.
-    [[nodiscard]] net::task<result<shard_list>> write_barrier(shard_list shards, consistency_level wanted,
-                                                              net::nanoseconds timeout, causal_token* token);
+    /// Like node::write_barrier(): waits until everything that the token names in these shards meets the level.
+    [[nodiscard]] net::task<result<shard_list>> write_barrier(shard_list shards, const call_options& options);
 
     // --- Events. A subscription makes this node keep a copy of the objects, which follows one replica of each shard.
     // Subscribing throws errc::limit_exceeded beyond tuning.keyspaces.watches_max, or if the key is too long.
 
-    /// Like object::on_change(), but first reports the present value, if there is one, with change_kind::added. Then
-    /// calls `on_loaded`, if given.
+    /// Like object::on_change().
     template <replication::detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string key, Callback callback,
                                          std::function<void()> on_loaded = {}) {
         return report<T>({.key = std::move(key), .on_loaded = std::move(on_loaded)}, std::move(callback));
     }
 
-    /// Like node::on_change() for a prefix. Events of different keys may come in any order.
+    /// Like node::on_change_prefix(). Events of different keys may come in any order.
     template <replication::detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
                                                 std::function<void()> on_loaded = {}) {
@@ -364,7 +367,8 @@ public:
 
     /// Waits until a replica is ready for requests, for a key or for all keys with a prefix. Otherwise, the result is
     /// `rejected` with errc::unavailable.
-    [[nodiscard]] net::task<result<>> until_served(std::string key, bool is_prefix, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> until_served(std::string key, bool is_prefix,
+                                                   call_options options = {});
 
     // --- The layout.
 
@@ -521,8 +525,8 @@ private:
             });
             const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
-                if (input.lifetime && !(input.keeps_deadline && target.deadline()) &&
-                    !target.expire_after(*input.lifetime) && is_new) {
+                if (input.lifetime && !detail::apply_expiry(target, *input.lifetime, input.keeps_deadline) &&
+                    is_new && *input.lifetime < expiry::unlimited) {
                     // Even an operation that writes nothing has started the object anew, with the deadline `never`. That
                     // would outlast the deadline of a concurrent write.
                     const std::uint64_t end =
@@ -570,14 +574,18 @@ private:
     void add_deadline_setter(detail::deadline_setter setter);
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;
-    /// Uses the lifetime of `extras` if there is one, and otherwise `cluster_time`.
+    [[nodiscard]] net::task<result<operation_reply>> operate(std::uint64_t id, node_id preferred,
+                                                             operation_kind kind, std::string key,
+                                                             bytes argument, std::optional<expiry> ends,
+                                                             const call_options& options);
+    /// Uses `lifetime` if there is one, and otherwise `cluster_time`.
     [[nodiscard]] net::task<result<bool>> change_deadline(const object_type& type, std::string key,
                                                           std::uint64_t cluster_time,
-                                                          consistency_level wanted, net::nanoseconds timeout,
-                                                          request_options extras);
+                                                          std::optional<std::chrono::microseconds> lifetime,
+                                                          const call_options& options);
     [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
     read_deadline(const object_type& type, std::string key, consistency_level wanted,
-                  net::nanoseconds timeout, request_options extras);
+                  net::nanoseconds timeout, raw_options extras);
 };
 
 } // namespace phoenix::replication

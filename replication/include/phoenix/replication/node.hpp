@@ -34,6 +34,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
@@ -159,11 +160,13 @@ public:
     /// They ascend by their bytes, and are above `after`: pass key_page::next of the previous page, from any node. An
     /// object that exists during the whole listing appears exactly once. The first use of a prefix with T sorts the
     /// keys of T, in short steps; from then on, a page costs in proportion to its keys (docs/guides/events.md).
-    /// Throws like open(), and errc::invalid_options if `limit` is 0.
+    /// With a level, each page follows a read_barrier(), and fails like it. Throws like open(), and
+    /// errc::invalid_options if `limit` is 0.
     template <detail::checked_crdt T>
-    [[nodiscard]] net::task<key_page>
-    list(std::string_view prefix, std::optional<std::string> after = std::nullopt, std::size_t limit = 1000) {
-        return list_keys(&type_of<T>(), std::string(prefix), std::move(after), limit);
+    [[nodiscard]] net::task<result<key_page>>
+    list(std::string_view prefix, std::optional<std::string> after = std::nullopt, std::size_t limit = 1000,
+         const call_options& options = {}) {
+        return list_keys(&type_of<T>(), std::string(prefix), std::move(after), limit, options);
     }
 
     /// Opens a room of entries that disappear with the node that made them.
@@ -240,14 +243,15 @@ public:
     /// change_kind::added for each present object, and then like object::on_change(). Calls `on_loaded`, if given, once
     /// the present objects have all been reported. The subscription keeps a copy of the objects. Throws like open().
     template <detail::checked_crdt T, class Callback>
-    [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
-                                         std::function<void()> on_loaded = {}) {
+    [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
+                                                std::function<void()> on_loaded = {}) {
         return detail::watch_prefix<stored_type<T>>(changes_, type_of<T>(), std::move(prefix),
                                                     std::move(callback), std::move(on_loaded));
     }
 
-    /// Calls `callback` for every object that expires or changes.
-    [[nodiscard]] subscription on_change(change_callback callback, change_source source = change_source::any);
+    /// Calls `callback` for every object of any type that expires or changes from now on.
+    [[nodiscard]] subscription on_any_change(change_callback callback,
+                                             change_source source = change_source::any);
 
     /// The identity of this node: its id and current incarnation.
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
@@ -258,23 +262,23 @@ public:
     /// Sends all local changes without further delay, and returns a mark that identifies them.
     [[nodiscard]] write_mark mark();
 
-    /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
+    // The next three functions need a level, and take no token.
+
+    /// Waits until the writes up to `mark` meet a level, or until the timeout. The writes stay in either case.
     /// For a durable level, the nodes sync their disks at once. object::update() does this for a single write.
-    [[nodiscard]] net::task<result<acknowledgements>>
-    until_acknowledged(write_mark mark, const consistency_level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> until_acknowledged(write_mark mark,
+                                                                         const call_options& options);
 
     /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
-    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(const consistency_level& wanted,
-                                                                    net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(const call_options& options);
 
-    /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
+    /// Waits until this node has everything that enough members had when the wait began, or until the timeout.
     /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the
     /// wait. Nodes that are loading do not count. Throws errc::invalid_options for a durable level.
-    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
-                                                                   net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const call_options& options);
 
     /// Returns a token for everything that was written or could be read on this node so far.
-    /// It covers only ordinary objects. Requests to a keyspace extend a token by themselves (request_options).
+    /// It covers only ordinary objects. Requests to a keyspace extend a token by themselves (call_options::token).
     /// Never call it within batch().
     [[nodiscard]] causal_token token();
 
@@ -283,7 +287,7 @@ public:
 
     /// Waits until has_reached() is true. Otherwise, the result is `rejected`: with errc::invalid_token, or with
     /// net::errc::timed_out and a node whose writes are missing. These writes may be on their way, or lost for good.
-    [[nodiscard]] net::task<result<>> reach(const causal_token& token, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> reach(const causal_token& token, const call_options& options = {});
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
     /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails.
@@ -315,10 +319,11 @@ private:
         return objects_.types().at<stored_type<T>>();
     }
 
-    [[nodiscard]] net::task<key_page> list_keys(const object_type* type, std::string prefix,
-                                                std::optional<std::string> after, std::size_t limit) const;
-    friend net::task<result<acknowledgements>>
-    detail::acknowledge_writes(node*, std::uint64_t, bool, const consistency_level&, net::nanoseconds);
+    [[nodiscard]] net::task<result<key_page>> list_keys(const object_type* type, std::string prefix,
+                                                        std::optional<std::string> after, std::size_t limit,
+                                                        call_options options);
+    friend net::task<result<acknowledgements>> detail::acknowledge_writes(node*, std::uint64_t, bool,
+                                                                          const call_options&);
     friend net::task<result<>> detail::acquire_rights(node*, const object_type&, std::string, std::int64_t,
                                                       net::nanoseconds);
 

@@ -18,8 +18,11 @@
 // net::errc::loop_after_fork. The child may destroy the object, which does not affect the parent.
 #pragma once
 
+#include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/detail/job.hpp>
+#include <phoenix/replication/expiry.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/view.hpp>
 
@@ -163,7 +166,7 @@ public:
     subscription subscribe(const std::function<subscription(node&)>& start);
 
     // --- Views. Opening one blocks until the objects are copied, so open it once and keep it. Throws errc::stopping,
-    // and like node::open().
+    // and like node::open(). Of the call_options, views and flush() take only a timeout.
 
     /// The node's thread copies the object once; a large collection in slices (crdt/slice.hpp), over many turns.
     template <detail::checked_crdt T>
@@ -185,8 +188,9 @@ public:
     /// node::open_agent().
     template <class State, class T>
     [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id,
-                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
+                                                const call_options& options = std::chrono::seconds(30)) {
         using copy = agents::detail::field_copy<T>;
+        const net::nanoseconds timeout = detail::only_timeout(options, "opening a view");
         wait_until_caught_up();
         call([&](node& owner) {
             return read_once(owner.open_agent<State>(agent_id).*member, timeout);
@@ -225,30 +229,31 @@ public:
 
     /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a
     /// view follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws
-    /// errc::unavailable if a shard has no replica within `timeout`.
+    /// errc::unavailable if a shard has no replica within the timeout.
     template <detail::checked_crdt T, std::same_as<keyspace> Keyspace>
     [[nodiscard]] view<T> view_of(Keyspace& space, std::string key,
-                                  net::nanoseconds timeout = std::chrono::seconds(30)) {
-        return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
+                                  const call_options& options = std::chrono::seconds(30)) {
+        return view<T>(open_placed<T>(space, {.key = std::move(key)}, options, [] {
             return std::make_unique<detail::object_copy<stored_type<T>>>(stored_type<T>());
         }));
     }
 
     template <detail::checked_crdt T, std::same_as<keyspace> Keyspace>
     [[nodiscard]] prefix_view<T> view_of_prefix(Keyspace& space, std::string prefix,
-                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
+                                                const call_options& options = std::chrono::seconds(30)) {
         return prefix_view<T>(
-            open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, timeout,
+            open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, options,
                            [] { return std::make_unique<detail::prefix_copy<stored_type<T>>>(); }));
     }
 
     /// Views the value of a key of this node's kv, or the values under a prefix. The view shows a state that the kv has
     /// had, with whole transactions, but follows like kv::on_change(): it may be stale, and flush() does not wait for
-    /// it. Opening needs no quorum. Throws errc::unavailable if this node has not had the data within `timeout`.
+    /// it. Opening needs no quorum. Throws errc::unavailable if this node has not had the data within the timeout.
     [[nodiscard]] basic_view<pinned<std::string>>
-    view_of(const raft::kv& store, std::string key, net::nanoseconds timeout = std::chrono::seconds(30));
-    [[nodiscard]] table_view<std::string> view_of_prefix(const raft::kv& store, std::string prefix,
-                                                         net::nanoseconds timeout = std::chrono::seconds(30));
+    view_of(const raft::kv& store, std::string key, const call_options& options = std::chrono::seconds(30));
+    [[nodiscard]] table_view<std::string>
+    view_of_prefix(const raft::kv& store, std::string prefix,
+                   const call_options& options = std::chrono::seconds(30));
 
     /// Views the visible entries of a presence room, under the keys "NODE:INCARNATION:ID". The view follows
     /// presence::on_change(), entry by entry, and flush() does not wait for that. An entry that is not a T is logged, and left out.
@@ -270,12 +275,12 @@ public:
                         [change = std::move(change)](object<T> target) mutable { target.update(change); });
     }
 
-    /// Like the function above, and then calls object::expire_after() in the same turn.
+    /// Like the function above, and sets the deadline in the same turn.
     template <detail::checked_crdt T, class Change>
-    result<> update(std::string key, Change change, std::chrono::microseconds lifetime) {
-        return write<T>(std::move(key), [change = std::move(change), lifetime](object<T> target) mutable {
+    result<> update(std::string key, Change change, expiry ends) {
+        return write<T>(std::move(key), [change = std::move(change), ends](object<T> target) mutable {
             target.update(change);
-            target.expire_after(lifetime);
+            detail::apply_expiry(target, ends.lifetime(), ends.keeps_deadline());
         });
     }
 
@@ -296,29 +301,53 @@ public:
         return write<T>(std::move(key), [lifetime](object<T> target) { target.expire_after(lifetime); });
     }
 
-    /// Adds `amount`, which may be negative, to a counter. A thread's increments of a key are summed up until the node
-    /// collects them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole.
-    template <detail::checked_crdt Counter = counter>
-    result<> increment(std::string_view key, std::int64_t amount = 1) {
-        return submit(key, {&detail::apply_increment<Counter>, amount, detail::no_lifetime});
+    template <detail::checked_crdt T>
+    result<> persist(std::string key) {
+        return write<T>(std::move(key), [](object<T> target) { target.persist(); });
     }
 
-    /// Like the function above, and lets the counter expire after `lifetime` unless it has a deadline already.
+    /// Adds `amount` to a counter. A thread's increments and decrements of a key are summed up until the node collects
+    /// them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole. Throws
+    /// crdt::errc::negative_amount, as an editor does.
+    template <detail::checked_crdt Counter = counter>
+    result<> increment(std::string_view key, std::int64_t amount = 1) {
+        return submit(key, {&detail::apply_increment<Counter>, checked_amount("increment", amount),
+                            detail::no_lifetime});
+    }
+
+    /// Like the function above, and sets the deadline in the same turn. Only increments with expiry::unless_set() are
+    /// summed up.
     template <detail::checked_crdt Counter = counter>
         requires expirable<stored_type<Counter>>
-    result<> increment(std::string_view key, std::int64_t amount, std::chrono::microseconds lifetime) {
-        return submit(key, {&detail::apply_increment<Counter>, amount, lifetime});
+    result<> increment(std::string_view key, std::int64_t amount, expiry ends) {
+        const std::int64_t added = checked_amount("increment", amount);
+        if (!ends.keeps_deadline()) {
+            // A sum has only the lifetime of its first increment.
+            return update<Counter>(std::string(key), [added](auto count) { count.increment(added); }, ends);
+        }
+        return submit(key, {&detail::apply_increment<Counter>, added, ends.lifetime()});
+    }
+
+    /// Like increment(), but subtracts `amount`.
+    template <detail::checked_crdt Counter = counter>
+    result<> decrement(std::string_view key, std::int64_t amount = 1) {
+        return submit(key, {&detail::apply_increment<Counter>, -checked_amount("decrement", amount),
+                            detail::no_lifetime});
     }
 
     /// Blocks until the node has made all writes that were queued before, and all views show them. It does not wait for
     /// other nodes or for the disk. A full queue does not refuse it, so it also serves to wait for room.
     ///
     /// If writes of the calling thread have failed since its last flush(), returns the first failure; the other writes
-    /// were made. Returns `unknown` with net::errc::timed_out after `timeout`. During a stop, waits for its end.
-    result<> flush(net::nanoseconds timeout = std::chrono::seconds(30));
+    /// were made. Returns `unknown` with net::errc::timed_out after the timeout. During a stop, waits for its end.
+    result<> flush(const call_options& options = std::chrono::seconds(30));
 
 private:
     node_thread(thread_options thread, const std::function<std::unique_ptr<node>(net::loop&)>& make_node);
+
+    [[nodiscard]] static std::int64_t checked_amount(const char* call, std::int64_t amount) {
+        return amount >= 0 ? amount : static_cast<std::int64_t>(crdt::detail::unsigned_amount(call, amount));
+    }
 
     template <class T>
     [[nodiscard]] static detail::follow_request typed(node& owner, detail::follow_request request) {
@@ -362,11 +391,11 @@ private:
 
     template <class T, class Keyspace, class MakeCopy>
     [[nodiscard]] std::shared_ptr<const detail::view_state>
-    open_placed(Keyspace& space, const detail::follow_request& topic, net::nanoseconds timeout,
+    open_placed(Keyspace& space, const detail::follow_request& topic, const call_options& options,
                 MakeCopy make_copy) {
         type_registry::declare_opened<T>();
         wait_until_caught_up();
-        call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
+        call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, options)); }).get();
         return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
             detail::follow_request request = typed<stored_type<T>>(owner, topic);
             request.first = detail::first_state::sliced;
@@ -398,7 +427,7 @@ private:
     }
 
     [[nodiscard]] std::shared_ptr<const detail::view_state>
-    open_kv_view(const raft::kv& store, std::string key, bool is_prefix, net::nanoseconds timeout);
+    open_kv_view(const raft::kv& store, std::string key, bool is_prefix, const call_options& options);
     void submit(std::unique_ptr<detail::call_job> call, std::stop_token stop);
     result<> submit_background(std::unique_ptr<detail::call_job> call);
     result<> submit(std::unique_ptr<detail::write_job> write);

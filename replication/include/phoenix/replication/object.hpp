@@ -8,7 +8,7 @@
 //   const subscription watching = names.on_change([](const auto& all, const auto& event) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
-//   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority, 50ms);
+//   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority);
 //   written.throw_if_failed();
 //   auto visits = node.open<counter>("visits");
 //   visits.update([](auto counter) { counter.increment(); });
@@ -21,10 +21,12 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/store/object_patch.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/expiry.hpp>
 #include <phoenix/replication/types.hpp>
 
 #include <algorithm>
@@ -54,10 +56,8 @@ namespace detail {
 
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
 /// `type` is write_mark::type. `has_own_delta` is false if the last write may have changed nothing.
-[[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_t type,
-                                                                     bool has_own_delta,
-                                                                     const consistency_level& wanted,
-                                                                     net::nanoseconds timeout);
+[[nodiscard]] net::task<result<acknowledgements>>
+acknowledge_writes(node* owner, std::uint64_t type, bool has_own_delta, const call_options& options);
 
 /// Puts the writes that `owner` has made so far into batches.
 void close_batch(node* owner);
@@ -143,15 +143,15 @@ public:
 
     /// Like update(), but returns a task that waits until this write and all earlier ones of the node meet a level.
     /// The call itself, not the task, makes the write. The result is `rejected` with one of the errors above, or
-    /// `unconfirmed` with errc::level_not_met after `timeout`. The write stays if the task is cancelled. Never call
-    /// this within node::batch().
+    /// `unconfirmed` with errc::level_not_met after the timeout. The write stays if the task is cancelled. Never call
+    /// this within node::batch(). Takes no token: see node::reach() and node::token().
     template <class Change>
-    [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const consistency_level& wanted,
-                                                             net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const call_options& options) {
         static_assert(
             std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
             "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
             "co_await: capture by reference, or give the lambda a name first");
+        detail::expect_no_token(options, "updating an object");
         try {
             if (!store_->can_change(*type_, key_)) {
                 store_->check_change(*type_, key_);
@@ -166,17 +166,18 @@ public:
             detail::close_batch(owner_);
         }
         shrink(std::forward<Change>(change));
-        return detail::acknowledge_writes(owner_, type_->id(), has_delta(), wanted, timeout);
+        return detail::acknowledge_writes(owner_, type_->id(), has_delta(), options);
     }
 
     /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that
     /// it lacks. Use the rights before the next `co_await`, since another node may ask for them. Of competing calls,
     /// the earliest is served first. The result is `rejected` with crdt::errc::insufficient_rights once all members
-    /// have confirmed that they hold too few. After `timeout`, it is `rejected` with errc::unavailable, which names the
-    /// nodes that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
-    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout) const {
+    /// have confirmed that they hold too few. After the timeout, it is `rejected` with errc::unavailable, which names
+    /// the nodes that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, const call_options& options = {}) const {
         static_assert(gives_rights<T>, "acquire() expects a crdt::bounded_counter");
-        return detail::acquire_rights(owner_, *type_, key_, amount, timeout);
+        return detail::acquire_rights(owner_, *type_, key_, amount,
+                                      detail::only_timeout(options, "acquiring rights"));
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
@@ -229,22 +230,24 @@ public:
                                                                              : std::nullopt;
     }
 
-    /// Calls callback(value) or callback(value, change_event) after later changes, local or remote, and at the
-    /// deadline. Changes in quick succession share one call. With the second form, the subscription keeps a copy of the
-    /// object, and leaves out changes that readers cannot see.
+    /// Calls callback(value) or callback(value, change_event): first with the present value, if there is one, and then
+    /// after changes, local or remote, and at the deadline. Calls `on_loaded`, if given, once the present value has
+    /// been reported. Changes in quick succession share one call. With the second form, the subscription keeps a copy
+    /// of the object, and leaves out changes that readers cannot see.
     template <class Callback>
-    [[nodiscard]] subscription on_change(Callback callback) const {
+    [[nodiscard]] subscription on_change(Callback callback, std::function<void()> on_loaded = {}) const {
         if constexpr (std::is_invocable_v<Callback&, decltype(read())>) {
-            return detail::subscribe(
+            return detail::watch(
                 *changes_, *type_, key_,
                 [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
                     callback(visible(typed_object<T>::from(seen.object).state(), *store));
-                });
+                },
+                std::move(on_loaded));
         } else if constexpr (constexpr bool takes_event =
                                  std::is_convertible_v<Callback, typename detail::event_source<T>::callback>;
                              takes_event) {
-            return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
-                                           std::move(callback));
+            return detail::watch_object<T>(*changes_, *type_, key_, std::move(callback),
+                                           std::move(on_loaded));
         } else {
             static_assert(takes_event, "on_change() expects a copyable function that takes the "
                                        "value, as in [](const auto& value) { ... }");
@@ -323,5 +326,18 @@ private:
     /// The object's index in the store at the last lookup; a hint for the next one.
     mutable std::size_t index_ = no_index;
 };
+
+namespace detail {
+
+/// Sets the deadline of an object that has just been written. Returns false if it is empty.
+template <class Object>
+bool apply_expiry(Object& target, std::chrono::microseconds lifetime, bool keeps_deadline) {
+    if (keeps_deadline && target.deadline()) {
+        return true;
+    }
+    return lifetime < expiry::unlimited ? target.expire_after(lifetime) : target.persist();
+}
+
+} // namespace detail
 
 } // namespace phoenix::replication

@@ -149,7 +149,7 @@ net::task<result<>> cell_home::read_barrier(consistency_level wanted, net::monot
     }
     // Usually this node answers. If another replica does, this node must catch up with it.
     causal_token seen;
-    const request_options extras{.token = &seen};
+    const raw_options extras{.token = &seen};
     const encoded_state argument = crdt::encode(cell_barrier());
     const std::string no_key;
     const auto met = co_await call(context_->server.operations().barrier, operation_kind::query, no_key,
@@ -172,7 +172,7 @@ net::task<result<>> cell_home::acknowledge(const object_type& type, write_receip
         co_return result<>::unconfirmed(errc::level_not_met, "the replica has a change that it cannot send");
     }
     // With the token, another replica can take over if the shard moves meanwhile.
-    const request_options extras{.token = &*written.token, .preferred = written.replica};
+    const raw_options extras{.token = &*written.token, .preferred = written.replica};
     const bool is_own_disk = wanted.which() == consistency_level::kind::local;
     const consistency_level counted = is_own_disk ? consistency_level::local : wanted;
     const encoded_state argument = crdt::encode(cell_barrier{has_own_delta, is_own_disk});
@@ -185,7 +185,7 @@ net::task<result<>> cell_home::acknowledge(const object_type& type, write_receip
 net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency_level wanted,
                                              net::monotonic_time deadline) const {
     if (space_ != nullptr) {
-        const request_options extras{.preferred = cells.copy.node};
+        const raw_options extras{.preferred = cells.copy.node};
         const encoded_state argument = crdt::encode(cells);
         const std::string no_key;
         const auto reply = co_await call(context_->server.operations().scan, operation_kind::query, no_key,
@@ -205,7 +205,7 @@ net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency
 net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, operation_kind kind,
                                                    std::string key, encoded_state argument,
                                                    consistency_level wanted, net::monotonic_time deadline,
-                                                   request_options extras) const {
+                                                   raw_options extras) const {
     const std::size_t factor = space_->options().factor;
     if (!wanted.is_met_by(true, factor - 1, factor)) {
         co_return result<>::rejected(
@@ -232,7 +232,8 @@ net::task<> cell_search::run(field_context& context) {
     for (const cell_home& home : rest) {
         if (home.space() != nullptr && home.shard() == 0 &&
             wanted.which() == consistency_level::kind::majority) {
-            barriers.push_back(home.space()->read_barrier(home.space()->shards_with({}), wanted, timeout));
+            barriers.push_back(
+                home.space()->read_barrier(home.space()->shards_with({}), call_options(wanted, timeout)));
         }
     }
     const std::vector<result<shard_list>> answers = co_await net::when_all(std::move(barriers));

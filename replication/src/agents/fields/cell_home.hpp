@@ -80,7 +80,7 @@ public:
     /// Like keyspace::call_raw(), but `majority` and `all` count the replicas that exist. Precondition: space() is set.
     [[nodiscard]] net::task<result<operation_reply>>
     call(std::uint64_t operation, operation_kind kind, std::string key, encoded_state argument,
-         consistency_level wanted, net::monotonic_time deadline, request_options extras) const;
+         consistency_level wanted, net::monotonic_time deadline, raw_options extras) const;
 
 private:
     /// Precondition: space() is set.

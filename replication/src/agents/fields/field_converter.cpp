@@ -222,7 +222,7 @@ net::task<> field_converter::find_in_group(key_set* keys) {
             }
             if (++visited % conversions_per_turn == 0) {
                 co_await yield_timed();
-                co_await context_.group.allow_stale_read(default_timeout);
+                co_await or_throw(context_.group.catch_up(consistency_level::local));
             }
             next = records.lower_bound(key + '\0');
         }

@@ -61,7 +61,8 @@ bool has_copy_of(const raft::group& group) noexcept {
 
 net::task<> until_copy_of_group(field_context* context, net::monotonic_time deadline) {
     for (;;) {
-        co_await context->group.allow_stale_read(context->time_left(deadline));
+        co_await or_throw(
+            context->group.catch_up(call_options(consistency_level::local, context->time_left(deadline))));
         if (has_copy_of(context->group)) {
             co_return;
         }

@@ -39,7 +39,7 @@ net::task<result<cell_report>> remote_cell::ask(cell_request request, consistenc
     for (;; request.known = cell_version()) {
         request.type = context_.store.version_of(*field_.stored);
         const encoded_state argument = crdt::encode(request);
-        const request_options extras{.token = &awaited, .preferred = version_.copy.node};
+        const raw_options extras{.token = &awaited, .preferred = version_.copy.node};
         const auto reply =
             co_await cell_.home().call(context_.server.operations().fetch, operation_kind::query, cell_.key(),
                                        argument, wanted, deadline, extras);
@@ -197,7 +197,7 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
         }
     }
     const encoded_state argument = crdt::encode(commit);
-    const request_options extras{.token = &written, .preferred = seen.replica};
+    const raw_options extras{.token = &written, .preferred = seen.replica};
     const net::monotonic_time end = std::max(deadline, net::later(context_.loop.now(), turn));
     // The draft has refused to grow if the replica's memory is full.
     const auto reply =

@@ -191,7 +191,7 @@ net::task<> object_printer::watch() {
     std::set<std::pair<std::uint64_t, std::string>> changed;
     bool has_overflowed = false;
     net::event has_changes;
-    const subscription watching = source_.on_change([&](const change& seen) {
+    const subscription watching = source_.on_any_change([&](const change& seen) {
         if (!has_overflowed && is_wanted(seen.object)) {
             changed.emplace(seen.object.type().id(), seen.object.key());
             has_overflowed = changed.size() > watch_backlog_max;
@@ -271,26 +271,23 @@ net::task<std::uint64_t> print_keys(raft::kv source, objects_command command, co
         throw_error(errc::invalid_request, "expected list or get for the keys of a group, and no type");
     }
     if (command.action == objects_command::verb::get) {
-        const result<raft::kv::lookup> read = co_await source.get(command.key);
+        const result<raft::kv::lookup> read = co_await source.read(command.key);
         const std::optional<raft::kv::item>& found = read.value_or_throw().found;
         out.add(found ? describe_item(*found) : "");
         co_return found ? 1 : 0;
     }
     constexpr std::size_t page_items = 16; // a value may have half a megabyte
-    std::optional<std::string> after;
-    for (std::uint64_t lines = 0;;) {
-        const result<raft::kv::page> read = co_await source.list(command.key, page_items, after);
-        const std::vector<raft::kv::item>& items = read.value_or_throw().items;
-        if (items.empty()) {
-            co_return lines;
-        }
-        for (const raft::kv::item& each : items) {
+    raft::kv::page page;
+    std::uint64_t lines = 0;
+    do {
+        page = co_await or_throw(source.list(command.key, page.next, page_items));
+        for (const raft::kv::item& each : page.items) {
             out.add(describe_item(each));
         }
-        lines += items.size();
-        after = items.back().key;
+        lines += page.items.size();
         co_await out.flush();
-    }
+    } while (page.next);
+    co_return lines;
 }
 
 } // namespace phoenix::replication::detail

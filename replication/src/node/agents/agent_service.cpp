@@ -67,7 +67,7 @@ private:
 
     net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
                                                      net::nanoseconds timeout) override {
-        return node_.read_barrier(wanted, timeout);
+        return node_.read_barrier(call_options(wanted, timeout));
     }
 
     net::task<result<acknowledgements>> acknowledge_writes(const object_type& type, bool has_own_delta,
@@ -75,7 +75,7 @@ private:
                                                            net::nanoseconds timeout) override {
         // The next write to this field must find no earlier delta, or it could not tell that it has one of its own.
         detail::close_batch(&node_);
-        return detail::acknowledge_writes(&node_, type.id(), has_own_delta, wanted, timeout);
+        return detail::acknowledge_writes(&node_, type.id(), has_own_delta, call_options(wanted, timeout));
     }
 
     net::task<result<>> acquire(const object_type& type, std::string key, std::int64_t amount,

@@ -159,7 +159,8 @@ detail::backup_formats backup_run::describe_formats() const {
 
 net::task<std::string> backup_run::hear_members() {
     const consistency_level everyone = consistency_level::all;
-    const result<acknowledgements> heard = co_await source_.read_barrier(everyone, straggler_timeout);
+    const result<acknowledgements> heard =
+        co_await source_.read_barrier(call_options(everyone, straggler_timeout));
     const acknowledgements& members = heard.value;
     if (!members.knows_members) {
         throw_error(errc::unavailable, "expected a node that knows the members of its cluster");

@@ -50,7 +50,7 @@ const object_store& client::objects() const noexcept {
     return impl_->copy().objects();
 }
 
-subscription client::on_change(change_callback callback) {
+subscription client::on_any_change(change_callback callback) {
     return changes().subscribe(std::move(callback));
 }
 
@@ -78,7 +78,8 @@ client_status client::status() const {
     return impl_->status();
 }
 
-net::task<result<>> client::write(codec::client_write message, const client_write_options& options) {
+net::task<result<>> client::write(codec::client_write message, const call_options& options) {
+    detail::expect_no_token(options, "writing as a client");
     return impl_->write(std::move(message), options);
 }
 

@@ -397,10 +397,10 @@ client_status client_impl::status() const {
 
 // --- Writes.
 
-net::task<result<>> client_impl::write(codec::client_write message, client_write_options options) {
+net::task<result<>> client_impl::write(codec::client_write message, call_options options) {
     const auto pending = std::make_shared<pending_write>();
     pending->message = std::move(message);
-    set_client_level(pending->message, options.wanted);
+    set_client_level(pending->message, level_or_local(options));
     pending->deadline = net::later(loop_.now(), options.timeout);
     net::event_timer timeout(loop_, pending->ended);
     if (phase_ != phase::ended) {

@@ -39,7 +39,7 @@ public:
 
     [[nodiscard]] net::task<> run();
     [[nodiscard]] net::task<> caught_up();
-    [[nodiscard]] net::task<result<>> write(codec::client_write message, client_write_options options);
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, call_options options);
 
     [[nodiscard]] client_copy& copy() noexcept { return copy_; }
 

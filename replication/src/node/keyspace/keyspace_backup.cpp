@@ -54,7 +54,7 @@ net::task<result<>> keyspace_backup::try_to_save(std::uint32_t shard, causal_tok
     item_request request{self_, shard, loop_.random()};
     for (int misses = 0; misses < backup_misses_max;) {
         // Only the first request needs the token, since the copy stays the same.
-        const request_options extras{
+        const raw_options extras{
             .token = request.item == 0 ? &seen : nullptr, .preferred = request.source.node, .shard = shard};
         net::task<result<operation_reply>> asking =
             raw_keyspace::of(space_).call_raw(operation_, operation_kind::query, {}, crdt::encode(request),

@@ -28,7 +28,7 @@ public:
     [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, consistency_level wanted,
                                                              net::nanoseconds timeout,
                                                              causal_token* token) override {
-        return space_.read_barrier(std::move(shards), wanted, timeout, token);
+        return space_.read_barrier(std::move(shards), call_options(wanted, timeout, token));
     }
 
     [[nodiscard]] net::task<result<>> save(std::uint32_t shard, causal_token& seen,

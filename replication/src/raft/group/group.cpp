@@ -46,31 +46,56 @@ namespace {
     co_return fence;
 }
 
-[[nodiscard]] net::task<> until_complete(hosted_group* of, net::nanoseconds timeout) {
-    return of->wait_while([of] { return of->reading_obstacle(); }, "reading", timeout);
+[[nodiscard]] net::task<result<>> until_complete(hosted_group* of, call_options options) {
+    if (!options.level->is_local()) {
+        throw_error(errc::invalid_options, "reading a Raft group: expected the level `local` or `majority`");
+    }
+    const hosted_group::obstacle obstacle = [of] {
+        return of->reading_obstacle();
+    };
+    try {
+        co_await of->wait_while(obstacle, "reading", options.timeout);
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        co_return result<>::rejected(errc::unavailable, e.what());
+    }
+    co_return result<>();
+}
+
+/// Returns the timeout of a write. Throws errc::invalid_options unless a commit meets the options.
+[[nodiscard]] net::nanoseconds commit_timeout(const hosted_group& in, const call_options& options) {
+    replication::detail::expect_no_token(options, "writing to a Raft group");
+    if (const std::optional<consistency_level>& level = options.level) {
+        using kind = consistency_level::kind;
+        if ((level->which() != kind::local && level->which() != kind::majority) ||
+            (level->is_durable() && in.context().options.directory.empty())) {
+            throw_error(errc::invalid_options, "writing to a Raft group: expected the level `local` or "
+                                               "`majority`, and durable() only on a node with a directory");
+        }
+    }
+    return options.timeout;
 }
 
 } // namespace
 
-net::task<result<receipt>> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
-    return hosted_->run(command_entry, std::move(command), timeout);
+net::task<result<receipt>> group::propose(std::vector<std::byte> command, const call_options& options) {
+    return hosted_->run(command_entry, std::move(command), commit_timeout(*hosted_, options));
 }
 
 net::task<result<receipt>> group::propose_if_leading(std::vector<std::byte> command,
-                                                     net::nanoseconds timeout) {
-    return propose_at_leader(hosted_, std::move(command), timeout);
+                                                     const call_options& options) {
+    return propose_at_leader(hosted_, std::move(command), commit_timeout(*hosted_, options));
 }
 
-net::task<result<receipt>> group::resolve(operation_id which, net::nanoseconds timeout) {
-    return settle_operation(hosted_, which, timeout);
+net::task<result<receipt>> group::resolve(operation_id which, const call_options& options) {
+    return settle_operation(hosted_, which, commit_timeout(*hosted_, options));
 }
 
-net::task<result<>> group::catch_up(net::nanoseconds timeout) {
-    return hosted_->catch_up(timeout);
-}
-
-net::task<> group::allow_stale_read(net::nanoseconds timeout) {
-    return until_complete(hosted_, timeout);
+net::task<result<>> group::catch_up(const call_options& options) {
+    replication::detail::expect_no_token(options, "reading a Raft group");
+    const consistency_level wanted = options.level.value_or(consistency_level::majority);
+    const bool is_linearizable = wanted.which() == consistency_level::kind::majority && !wanted.is_durable();
+    return is_linearizable ? hosted_->catch_up(options.timeout) : until_complete(hosted_, options);
 }
 
 bool group::is_readable() const noexcept {
@@ -154,7 +179,8 @@ pipeline::~pipeline() {
     }
 }
 
-void pipeline::push(std::vector<std::byte> command, net::nanoseconds timeout) {
+void pipeline::push(std::vector<std::byte> command, const call_options& options) {
+    const net::nanoseconds timeout = commit_timeout(*group_, options);
     waiting_operation& added =
         operations_.emplace_back(command_entry, std::move(command), group_->context().loop.now());
     added.deadline = net::later(added.began, timeout);

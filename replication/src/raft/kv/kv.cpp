@@ -21,33 +21,20 @@ namespace phoenix::replication::raft {
 namespace {
 
 /// Not a coroutine, since the caller's strings may be gone when the task starts.
-[[nodiscard]] net::task<result<kv::receipt>> write_kv(group to, std::initializer_list<kv_step> steps,
-                                                      net::nanoseconds timeout) {
-    return await_kv_reply(to.propose(encode_kv_command(steps), timeout));
+[[nodiscard]] net::task<result<kv::receipt>> write_kv(hosted_group* to, std::vector<std::byte> command,
+                                                      const call_options& options) {
+    return await_kv_reply(to, group(*to).propose(std::move(command), options), options.timeout);
 }
 
-[[nodiscard]] net::task<result<>> prepare_kv_read(group from, consistency_level wanted,
-                                                  net::nanoseconds timeout) {
-    if (wanted.which() == consistency_level::kind::majority) {
-        co_return co_await from.catch_up(timeout);
-    }
-    if (!wanted.is_local()) {
-        throw_error(errc::invalid_options, "reading a kv: expected the level `local` or `majority`");
-    }
-    try {
-        co_await from.allow_stale_read(timeout);
-    } catch (const std::system_error& e) {
-        rethrow_if_canceled(e);
-        co_return result<>::rejected(errc::unavailable, e.what());
-    }
-    co_return result<>();
+[[nodiscard]] net::task<result<kv::receipt>> write_kv(hosted_group* to, std::initializer_list<kv_step> steps,
+                                                      const call_options& options) {
+    return write_kv(to, encode_kv_command(steps), options);
 }
 
 /// Returns `read()` once this node's state meets the level.
 template <class Read, class Value = std::invoke_result_t<Read>>
-[[nodiscard]] net::task<result<Value>> read_kv(group from, consistency_level wanted, net::nanoseconds timeout,
-                                               Read read) {
-    const result<> current = co_await prepare_kv_read(from, wanted, timeout);
+[[nodiscard]] net::task<result<Value>> read_kv(group from, call_options options, Read read) {
+    const result<> current = co_await from.catch_up(options);
     co_return current ? result<Value>::ok(read()) : result<Value>(current);
 }
 
@@ -64,9 +51,8 @@ kv::kv(raft::group group, std::shared_ptr<kv_machine> machine) : group_(group), 
 
 // --- Reading.
 
-net::task<result<kv::lookup>> kv::get(std::string key, consistency_level wanted,
-                                      net::nanoseconds timeout) const {
-    return read_kv(group_, wanted, timeout, [machine = machine_, key = std::move(key)] {
+net::task<result<kv::lookup>> kv::read(std::string key, const call_options& options) const {
+    return read_kv(group_, options, [machine = machine_, key = std::move(key)] {
         lookup made{std::nullopt, machine->revision().next()};
         if (const kv_machine::record* const found = machine->records().find(key)) {
             made.found = machine->item_of(key, found);
@@ -75,14 +61,24 @@ net::task<result<kv::lookup>> kv::get(std::string key, consistency_level wanted,
     });
 }
 
-net::task<result<kv::page>> kv::list(std::string prefix, std::size_t limit, std::optional<std::string> after,
-                                     consistency_level wanted, net::nanoseconds timeout) const {
-    const std::string first = after ? std::max(prefix, *after + '\0') : prefix;
-    return read_kv(group_, wanted, timeout, [machine = machine_, prefix = std::move(prefix), first, limit] {
-        page made{{}, machine->revision().next()};
+net::task<result<kv::page>> kv::list(std::string prefix, std::optional<cursor> after, std::size_t limit,
+                                     const call_options& options) const {
+    if (limit == 0) {
+        throw_error(errc::invalid_options, "listing a kv: expected a limit of at least 1, found 0");
+    }
+    const std::string first = after ? std::max(prefix, after->key + '\0') : prefix;
+    const std::optional<log_index> earlier = after ? after->watch_from : std::nullopt;
+    return read_kv(group_, options, [machine = machine_, prefix = std::move(prefix), first, earlier, limit] {
+        const log_index own = machine->revision().next();
+        // The keys of the earlier pages may have changed since they were read.
+        page made{.watch_from = std::min(own, earlier.value_or(own))};
         const auto& records = machine->records();
-        for (auto at = records.lower_bound(first);
-             at != records.end() && at->first.starts_with(prefix) && made.items.size() < limit; ++at) {
+        for (auto at = records.lower_bound(first); at != records.end() && at->first.starts_with(prefix);
+             ++at) {
+            if (made.items.size() == limit) {
+                made.next = cursor{made.items.back().key, made.watch_from};
+                break;
+            }
             made.items.push_back(machine->item_of(at->first, &at->second));
         }
         return made;
@@ -119,13 +115,18 @@ kv::transaction& kv::transaction::expect(const held_lock& lock) {
     return expect(lock.key_, lock.fencing_number_);
 }
 
-kv::transaction& kv::transaction::get(std::string_view key) {
+kv::transaction& kv::transaction::read(std::string_view key) {
     kv_step{kv_action::get, 0, key}.write(steps_);
     return *this;
 }
 
-kv::transaction& kv::transaction::put(std::string_view key, std::string_view value, time_to_live ttl) {
-    kv_step::putting(key, value, ttl).write(steps_);
+kv::transaction& kv::transaction::put(std::string_view key, std::string_view value) {
+    kv_step{kv_action::put_keeping, 0, key, value}.write(steps_);
+    return *this;
+}
+
+kv::transaction& kv::transaction::put(std::string_view key, std::string_view value, expiry ends) {
+    kv_step::putting(key, value, ends).write(steps_);
     return *this;
 }
 
@@ -134,80 +135,114 @@ kv::transaction& kv::transaction::put(std::string_view key, std::string_view val
     return *this;
 }
 
-kv::transaction& kv::transaction::set_ttl(std::string_view key, time_to_live ttl) {
-    kv_step step = kv_step::putting(key, {}, ttl);
-    if (step.action == kv_action::put) {
-        step.action = kv_action::set_ttl;
-    }
-    step.write(steps_);
-    return *this;
-}
-
-kv::transaction& kv::transaction::erase(std::string_view key) {
+kv::transaction& kv::transaction::remove(std::string_view key) {
     kv_step{kv_action::erase, 0, key}.write(steps_);
     return *this;
 }
 
-net::task<result<kv::receipt>> kv::commit(const transaction& steps, net::nanoseconds timeout) {
-    const std::span<const std::byte> command = steps.steps_.bytes();
-    return await_kv_reply(group_.propose({command.begin(), command.end()}, timeout));
+kv::transaction& kv::transaction::expire_after(std::string_view key, std::chrono::milliseconds time) {
+    kv_step::expiring(key, expiry::after(time)).write(steps_);
+    return *this;
 }
 
-net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value, time_to_live ttl,
-                                       net::nanoseconds timeout) {
-    return write_kv(group_, {kv_step::putting(key, value, ttl)}, timeout);
+kv::transaction& kv::transaction::persist(std::string_view key) {
+    kv_step::expiring(key, expiry::never()).write(steps_);
+    return *this;
+}
+
+net::task<result<kv::receipt>> kv::commit(const transaction& steps, const call_options& options) {
+    const std::span<const std::byte> command = steps.steps_.bytes();
+    return write_kv(group_.hosted_, std::vector(command.begin(), command.end()), options);
+}
+
+net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value,
+                                       const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::put_keeping, 0, key, value}}, options);
+}
+
+net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value, expiry ends,
+                                       const call_options& options) {
+    return write_kv(group_.hosted_, {kv_step::putting(key, value, ends)}, options);
 }
 
 net::task<result<kv::receipt>> kv::put(std::string_view key, std::string_view value, lease_id lease,
-                                       net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::put_leased, static_cast<std::uint64_t>(lease), key, value}},
-                    timeout);
+                                       const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::put_leased, static_cast<std::uint64_t>(lease), key, value}},
+                    options);
 }
 
 net::task<result<kv::receipt>> kv::compare_and_set(std::string_view key, log_index expected,
-                                                   std::string_view value, time_to_live ttl,
-                                                   net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::expect, expected.value, key}, kv_step::putting(key, value, ttl)},
-                    timeout);
+                                                   std::string_view value, const call_options& options) {
+    return write_kv(group_.hosted_,
+                    {{kv_action::expect, expected.value, key}, {kv_action::put_keeping, 0, key, value}},
+                    options);
 }
 
-net::task<result<kv::receipt>> kv::erase(std::string_view key, std::optional<log_index> expected,
-                                         net::nanoseconds timeout) {
-    const kv_step erasure{kv_action::erase, 0, key};
-    return expected ? write_kv(group_, {{kv_action::expect, expected->value, key}, erasure}, timeout)
-                    : write_kv(group_, {erasure}, timeout);
+net::task<result<kv::receipt>> kv::compare_and_set(std::string_view key, log_index expected,
+                                                   std::string_view value, expiry ends,
+                                                   const call_options& options) {
+    return write_kv(group_.hosted_,
+                    {{kv_action::expect, expected.value, key}, kv_step::putting(key, value, ends)}, options);
 }
 
-net::task<result<kv::receipt>> kv::add(std::string_view key, std::int64_t amount, net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::add, static_cast<std::uint64_t>(amount), key}}, timeout);
+net::task<result<kv::receipt>> kv::remove(std::string_view key, const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::erase, 0, key}}, options);
 }
 
-net::task<result<kv::receipt>> kv::raise_revisions(log_index floor, net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::raise, floor.value}}, timeout);
+net::task<result<kv::receipt>> kv::remove(std::string_view key, log_index expected,
+                                          const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::expect, expected.value, key}, {kv_action::erase, 0, key}},
+                    options);
 }
 
-net::task<result<kv::receipt>> kv::resolve(operation_id which, net::nanoseconds timeout) {
-    return await_kv_reply(group_.resolve(which, timeout));
+net::task<result<kv::receipt>> kv::expire_after(std::string_view key, std::chrono::milliseconds time,
+                                                const call_options& options) {
+    return write_kv(group_.hosted_, {kv_step::expiring(key, expiry::after(time))}, options);
+}
+
+net::task<result<kv::receipt>> kv::persist(std::string_view key, const call_options& options) {
+    return write_kv(group_.hosted_, {kv_step::expiring(key, expiry::never())}, options);
+}
+
+net::task<result<kv::receipt>> kv::add(std::string_view key, std::int64_t amount,
+                                       const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::add, static_cast<std::uint64_t>(amount), key}}, options);
+}
+
+net::task<result<kv::receipt>> kv::raise_revisions(log_index floor, const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::raise, floor.value}}, options);
+}
+
+net::task<result<kv::receipt>> kv::resolve(operation_id which, const call_options& options) {
+    return await_kv_reply(group_.hosted_, group_.resolve(which, options));
 }
 
 // --- Leases and locks.
 
-net::task<result<kv::receipt>> kv::grant(std::chrono::milliseconds length, net::nanoseconds timeout) {
+net::task<result<kv::receipt>> kv::grant(std::chrono::milliseconds length, const call_options& options) {
     const auto milliseconds = static_cast<std::uint64_t>(std::max<std::int64_t>(length.count(), 0));
-    return write_kv(group_, {{kv_action::grant, milliseconds}}, timeout);
+    return write_kv(group_.hosted_, {{kv_action::grant, milliseconds}}, options);
 }
 
-net::task<result<kv::receipt>> kv::renew(lease_id lease, net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::renew, static_cast<std::uint64_t>(lease)}}, timeout);
+net::task<result<kv::receipt>> kv::renew(lease_id lease, const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::renew, static_cast<std::uint64_t>(lease)}}, options);
 }
 
-net::task<result<kv::receipt>> kv::revoke(lease_id lease, net::nanoseconds timeout) {
-    return write_kv(group_, {{kv_action::revoke, static_cast<std::uint64_t>(lease)}}, timeout);
+net::task<result<kv::receipt>> kv::revoke(lease_id lease, const call_options& options) {
+    return write_kv(group_.hosted_, {{kv_action::revoke, static_cast<std::uint64_t>(lease)}}, options);
+}
+
+net::task<result<>> kv::with_lease(std::chrono::milliseconds length,
+                                   std::function<net::task<>(const held_lease&)> work,
+                                   const call_options& options) {
+    return kv_lock::run(*this, machine_, {std::nullopt, {}, length, std::move(work), options});
 }
 
 net::task<result<>> kv::with_lock(std::string key, std::string holder, std::chrono::milliseconds length,
-                                  std::function<net::task<>(const held_lock&)> work) {
-    return kv_lock::run(*this, machine_, {std::move(key), std::move(holder), length, std::move(work)});
+                                  std::function<net::task<>(const held_lock&)> work,
+                                  const call_options& options) {
+    return kv_lock::run(*this, machine_,
+                        {std::move(key), std::move(holder), length, std::move(work), options});
 }
 
 // --- Events.

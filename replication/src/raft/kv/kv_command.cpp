@@ -1,7 +1,12 @@
 #include "raft/kv/kv_command.hpp"
 
+#include <phoenix/net/sleep.hpp>
+
+#include "raft/group/hosted_group.hpp"
+
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -23,6 +28,9 @@ void decode_kv_reply(std::span<const std::byte> reply, result<kv::receipt>& made
             std::string(in.read_string()), std::string(in.read_string()), log_index(in.read_varint())});
         if (const std::uint64_t ttl = in.read_varint(); ttl != 0) {
             added.ttl = std::chrono::milliseconds(ttl);
+        }
+        if (const std::uint64_t lease = in.read_varint(); lease != 0) {
+            added.lease = lease_id{lease};
         }
     }
     result<>& status = made;
@@ -61,11 +69,24 @@ void decode_kv_reply(std::span<const std::byte> reply, result<kv::receipt>& made
 
 } // namespace
 
-kv_step kv_step::putting(std::string_view key, std::string_view value, kv::time_to_live ttl) noexcept {
-    if (ttl && ttl->count() <= 0) {
-        return {kv_action::erase, 0, key};
+kv_step kv_step::putting(std::string_view key, std::string_view value, expiry ends) noexcept {
+    if (ends.lifetime() == expiry::unlimited) {
+        return {kv_action::put, 0, key, value};
     }
-    return {kv_action::put, ttl ? static_cast<std::uint64_t>(ttl->count()) : 0, key, value};
+    const auto ttl =
+        static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(ends.lifetime()).count());
+    if (ends.keeps_deadline()) {
+        return {kv_action::put_keeping, std::max<std::uint64_t>(ttl, 1), key, value};
+    }
+    return ttl > 0 ? kv_step{kv_action::put, ttl, key, value} : kv_step{kv_action::erase, 0, key};
+}
+
+kv_step kv_step::expiring(std::string_view key, expiry ends) noexcept {
+    kv_step step = putting(key, {}, ends);
+    if (step.action == kv_action::put) {
+        step.action = kv_action::set_ttl;
+    }
+    return step;
 }
 
 void kv_step::write(crdt::byte_writer& out) const {
@@ -126,12 +147,36 @@ std::vector<std::byte> kv_reply::encode(std::uint64_t offset) const {
         out.write_string(each.value);
         out.write_varint(each.revision.value);
         out.write_varint(each.ttl ? static_cast<std::uint64_t>(each.ttl->count()) : 0);
+        out.write_varint(static_cast<std::uint64_t>(each.lease.value_or(lease_id())));
     }
     return out.take();
 }
 
-net::task<result<kv::receipt>> await_kv_reply(net::task<result<receipt>> request) {
+bool has_left_group(const hosted_group& in) noexcept {
+    // A member that doubts its data fails only until it has joined again.
+    return in.is_stopping() || in.was_removed() || (!in.failure().empty() && in.doubt.empty());
+}
+
+net::task<result<kv::receipt>> await_kv_reply(hosted_group* in, net::task<result<receipt>> request,
+                                              net::nanoseconds patience) {
+    constexpr net::nanoseconds pause = std::chrono::milliseconds(20);
+    net::loop& loop = in->context().loop;
+    const net::monotonic_time deadline = net::later(loop.now(), patience);
     result<receipt> sent = co_await std::move(request);
+    group whole(*in);
+    while (sent.outcome == outcome::unknown && sent.error != errc::outcome_expired &&
+           loop.now() + pause < deadline && !has_left_group(*in)) {
+        co_await net::sleep_for(pause);
+        const call_options rest = deadline - loop.now();
+        result<receipt> settled = co_await whole.resolve(sent.value.id, rest);
+        if (settled.outcome == outcome::rejected) {
+            sent.outcome = outcome::rejected;
+            sent.error = errc::unavailable;
+        } else if (settled || settled.error == errc::outcome_expired) {
+            sent = std::move(settled);
+        }
+        // Otherwise, the first failure has the better reason.
+    }
     result<kv::receipt> made;
     made.value.id = sent.value.id;
     made.value.revision = sent.value.index;

@@ -21,9 +21,10 @@ enum class kv_action : std::uint8_t {
     expect_value,
     expect_lease, ///< the lease
     get,
-    put,        ///< the TTL in milliseconds; 0 for none
-    put_leased, ///< the lease
-    set_ttl,    ///< as for `put`
+    put,         ///< the TTL in milliseconds; 0 for none
+    put_keeping, ///< as for `put`, but a key with a TTL or a lease keeps that
+    put_leased,  ///< the lease
+    set_ttl,     ///< as for `put`
     erase,
     // Each of the following steps is a whole command.
     grant,  ///< the length in milliseconds
@@ -41,8 +42,8 @@ struct kv_step {
     std::string_view key = {};
     std::string_view value = {};
 
-    [[nodiscard]] static kv_step putting(std::string_view key, std::string_view value,
-                                         kv::time_to_live ttl) noexcept;
+    [[nodiscard]] static kv_step putting(std::string_view key, std::string_view value, expiry ends) noexcept;
+    [[nodiscard]] static kv_step expiring(std::string_view key, expiry ends) noexcept;
 
     void write(crdt::byte_writer& out) const;
 
@@ -88,7 +89,12 @@ struct kv_reply {
     [[nodiscard]] std::vector<std::byte> encode(std::uint64_t offset) const;
 };
 
-/// Awaits group::propose() or group::resolve(), and decodes the reply.
-[[nodiscard]] net::task<result<kv::receipt>> await_kv_reply(net::task<result<receipt>> request);
+/// Awaits group::propose() or group::resolve(), and decodes the reply. Tries to settle an unknown outcome until
+/// `patience` has passed since the start of the task.
+[[nodiscard]] net::task<result<kv::receipt>>
+await_kv_reply(hosted_group* in, net::task<result<receipt>> request, net::nanoseconds patience = {});
+
+/// True if this node stops, was removed from the group, or applies no further entries.
+[[nodiscard]] bool has_left_group(const hosted_group& in) noexcept;
 
 } // namespace phoenix::replication::raft

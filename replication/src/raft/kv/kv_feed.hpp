@@ -58,7 +58,7 @@ public:
     /// positions become gaps.
     void renumbered(bool is_original) override;
 
-    /// Wakes the call of with_lock() that has this lease, if it runs on this node.
+    /// Wakes the call of with_lease() or with_lock() that has this lease, if it runs on this node.
     void wake(lease_id claimant) noexcept;
 
     // --- For subscribers and locks.
@@ -67,7 +67,7 @@ public:
     /// claimants are woken once it is.
     [[nodiscard]] bool check_ready() noexcept;
 
-    /// The events of all calls of with_lock(), by their leases; 0 for a call that has none.
+    /// The events of all calls of with_lease() and with_lock(), by their leases; 0 for a call that has none.
     std::multimap<lease_id, net::event*> claimants;
 
     void poll() override;

@@ -25,19 +25,25 @@ constexpr net::nanoseconds rejection_pause = std::chrono::milliseconds(500);
 /// This is longer than an election, and than the default delay of a bootstrap.
 constexpr net::nanoseconds claim_patience = std::chrono::seconds(10);
 
+[[nodiscard]] std::string name_of_claim(const kv_lock::request& wanted) {
+    return wanted.key ? fmt::format("the lock \"{}\"", *wanted.key) : "a lease";
+}
+
 } // namespace
 
-kv::held_lock::held_lock(net::loop& owner, std::string key) noexcept : loop_(owner), key_(std::move(key)) {}
+kv::held_lock::held_lock(net::loop& owner, std::string key) noexcept
+    : held_lease(owner), key_(std::move(key)) {}
 
-bool kv::held_lock::is_valid() const noexcept {
+bool kv::held_lease::is_valid() const noexcept {
     // loop::now() stands still during a turn, and so would miss a pause.
     return loop_.backend().now() < valid_until_;
 }
 
 kv_lock::kv_lock(kv& map, kv_machine& machine, const request& wanted)
     : map_(map), machine_(machine), group_(machine.feed().group()), loop_(group_.context().loop),
-      wanted_(wanted), held_(loop_, wanted.key),
-      entry_(machine.feed().claimants.emplace(lease_id(), &changed_)), renewed_at_(loop_.now()) {}
+      wanted_(wanted), deadline_(net::later(loop_.now(), wanted.options.timeout)),
+      held_(loop_, wanted.key.value_or("")), entry_(machine.feed().claimants.emplace(lease_id(), &changed_)),
+      renewed_at_(loop_.now()) {}
 
 kv_lock::~kv_lock() {
     machine_.feed().claimants.erase(entry_);
@@ -46,22 +52,29 @@ kv_lock::~kv_lock() {
 net::task<result<>> kv_lock::run(kv map, std::shared_ptr<kv_machine> machine, request wanted) {
     if (wanted.length < std::chrono::milliseconds(100) || wanted.length > std::chrono::hours(24)) {
         throw_error(errc::invalid_options,
-                    fmt::format("taking the lock \"{}\": expected a lease of 100 ms to 24 h, found {} ms",
-                                wanted.key, wanted.length.count()));
+                    fmt::format("taking {}: expected a lease of 100 ms to 24 h, found {} ms",
+                                name_of_claim(wanted), wanted.length.count()));
     }
     result<> done;
+    net::monotonic_time pause_end;
     {
         kv_lock lock(map, *machine, wanted);
+        net::event_timer timer(lock.loop_, lock.changed_);
+        timer.set(lock.deadline_);
         // A claim that was abandoned would block all others for the length of its lease.
         co_await net::shielded(lock.run_shielded(), lock.cancelled_);
         if (lock.cancelled_.is_set() && !lock.result_) {
             net::throw_error(net::errc::canceled, "holding a lock");
         }
-        done = lock.result_.value_or(result<>::rejected(errc::unavailable, lock.describe_stop()));
+        done = lock.result_     ? *lock.result_
+               : lock.is_late() ? result<>::rejected(net::errc::timed_out, lock.describe_delay())
+                                : result<>::rejected(errc::unavailable, lock.describe_stop());
+        const net::monotonic_time now = lock.loop_.now();
+        pause_end = std::clamp(lock.deadline_, now + std::chrono::milliseconds(1), now + rejection_pause);
     }
     if (done.outcome == outcome::rejected) {
         // An election repeats the call, and must not keep the loop busy or flood a log.
-        co_await net::sleep_for(rejection_pause);
+        co_await net::sleep_until(pause_end);
     }
     co_return done;
 }
@@ -92,7 +105,8 @@ net::task<> kv_lock::warn_of_delay() {
     } while (is_stopped() || loop_.now() < asked_at() + claim_patience);
     const std::string reason = group_.diagnose();
     loop_.log(net::log_level::warning, raft_component, "raft_lock_delayed",
-              fmt::format("a lock is waiting for group {}: {}", group_.name(), reason),
+              fmt::format("a {} is waiting for group {}: {}", wanted_.key ? "lock" : "lease", group_.name(),
+                          reason),
               {{"group", group_.name()}, {"reason", reason}});
     co_await net::sleep_until(net::no_deadline);
 }
@@ -111,7 +125,7 @@ net::task<> kv_lock::try_until_done() {
             failure = std::current_exception();
         }
         // If this fails, the lease runs out.
-        co_await net::when_any(map_.revoke(entry_->first), until_impatient());
+        co_await net::when_any(send(kv_action::revoke, default_timeout), until_impatient());
         set_lease(lease_id());
         if (failure) {
             std::rethrow_exception(failure);
@@ -119,17 +133,21 @@ net::task<> kv_lock::try_until_done() {
     }
 }
 
+net::task<result<kv::receipt>> kv_lock::send(kv_action action, net::nanoseconds timeout) {
+    const kv_step step{action, static_cast<std::uint64_t>(entry_->first)};
+    return await_kv_reply(&group_, map_.group().propose(encode_kv_command({step}), timeout));
+}
+
 net::task<> kv_lock::claim() {
-    const kv_step step{kv_action::claim, static_cast<std::uint64_t>(wanted_.length.count()), wanted_.key,
-                       wanted_.holder};
-    std::vector<std::byte> command = encode_kv_command({step});
+    const kv_step step{wanted_.key ? kv_action::claim : kv_action::grant,
+                       static_cast<std::uint64_t>(wanted_.length.count()), held_.key_, wanted_.holder};
+    call_options options = wanted_.options;
+    options.timeout = default_timeout;
+    net::task<result<receipt>> proposal = map_.group().propose(encode_kv_command({step}), options);
     const net::monotonic_time proposed = loop_.now();
-    result<kv::receipt> claimed = co_await await_kv_reply(map_.group().propose(std::move(command)));
-    // A second claim would have to wait behind the first one, if that was applied.
-    while (claimed.outcome == outcome::unknown && claimed.error != errc::outcome_expired) {
-        co_await net::sleep_for(lock_retry_pause);
-        claimed = co_await map_.resolve(claimed.value.id);
-    }
+    // The outcome must be settled: a second claim would have to wait behind the first one, if that was applied.
+    const result<kv::receipt> claimed =
+        co_await await_kv_reply(&group_, std::move(proposal), net::nanoseconds::max());
     if (claimed) {
         set_lease(claimed.value.lease);
         extend(proposed);
@@ -147,6 +165,7 @@ void kv_lock::set_lease(lease_id lease) noexcept {
     entry_ = claimants.insert(std::move(own));
     renewed_at_ = loop_.now();
     has_ended_ = false;
+    held_.lease_ = lease;
     held_.fencing_number_ = kv::absent;
 }
 
@@ -170,7 +189,7 @@ net::task<> kv_lock::keep_renewing() {
             co_return co_await net::detail::fail_with(net::detail::failure_of(slept));
         }
         const net::monotonic_time proposed = loop_.now();
-        const result<kv::receipt> renewed = co_await map_.renew(entry_->first, wanted_.length);
+        const result<kv::receipt> renewed = co_await send(kv_action::renew, wanted_.length);
         if (renewed) {
             extend(proposed);
         } else if (renewed.error == errc::conflict) {
@@ -252,23 +271,33 @@ net::task<> kv_lock::until_impatient() {
     }
 }
 
+bool kv_lock::is_late() const noexcept {
+    return !has_begun_ && loop_.now() >= deadline_;
+}
+
 bool kv_lock::is_stopped() const noexcept {
-    // A member that doubts its data fails only until it has joined again.
-    return cancelled_.is_set() || group_.is_stopping() || group_.was_removed() ||
-           (!group_.failure().empty() && group_.doubt.empty());
+    return cancelled_.is_set() || is_late() || has_left_group(group_);
+}
+
+std::string kv_lock::describe_delay() const {
+    const kv_value* const shown = wanted_.key ? machine_.find(*wanted_.key) : nullptr;
+    return fmt::format("timed out waiting for {}: {}", name_of_claim(wanted_),
+                       shown != nullptr ? fmt::format("its last known holder is \"{}\"", shown->text)
+                                        : group_.diagnose());
 }
 
 std::string kv_lock::describe_stop() const {
-    return fmt::format("the lock \"{}\" cannot be held here: {}", wanted_.key,
+    return fmt::format("{} cannot be held here: {}", name_of_claim(wanted_),
                        !group_.failure().empty() ? group_.failure()
                        : group_.was_removed()    ? group_.diagnose()
                                                  : "this node is stopping");
 }
 
 std::string kv_lock::describe_loss() const {
-    return fmt::format("the lock \"{}\" was lost: {}", wanted_.key,
-                       has_ended_ ? "its lease has ended, or its key was written"
-                                  : "its lease was not renewed in time");
+    return fmt::format("{} was lost: {}", name_of_claim(wanted_),
+                       !has_ended_   ? "it was not renewed in time"
+                       : wanted_.key ? "its lease has ended, or its key was written"
+                                     : "it has run out, or was revoked");
 }
 
 } // namespace phoenix::replication::raft

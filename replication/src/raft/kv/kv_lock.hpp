@@ -1,5 +1,7 @@
 // One call of kv::with_lock(). It claims the lock with a new lease, renews that lease while it waits and while it
 // works, and revokes it at the end. The state machine keeps the queue, and wakes only the claimant whose turn has come.
+//
+// kv::with_lease() is the same without a key: its turn comes as soon as it has the lease.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -20,10 +22,13 @@ namespace phoenix::replication::raft {
 class kv_lock {
 public:
     struct request {
-        std::string key;
+        /// Nullopt for a lease without a lock.
+        std::optional<std::string> key;
         std::string holder;
         std::chrono::milliseconds length;
         std::function<net::task<>(const kv::held_lock&)> work;
+        /// The timeout limits the wait before the work.
+        call_options options;
     };
 
     /// See kv::with_lock(). `machine` must be the state machine of `map`.
@@ -56,9 +61,14 @@ private:
     void extend(net::monotonic_time proposed) noexcept;
     /// Looks at the state. Returns false if the claim has ended.
     [[nodiscard]] bool check_claim();
-    /// True if the caller has cancelled, or if this node cannot use the group any more.
+    /// Proposes one step, without settling an unknown outcome: the next renewal replaces it, or the lease runs out.
+    [[nodiscard]] net::task<result<kv::receipt>> send(kv_action action, net::nanoseconds timeout);
+    /// True if the work has not begun within the caller's timeout.
+    [[nodiscard]] bool is_late() const noexcept;
+    /// True if the caller has cancelled, if is_late(), or if this node cannot use the group any more.
     [[nodiscard]] bool is_stopped() const noexcept;
     [[nodiscard]] std::string describe_stop() const;
+    [[nodiscard]] std::string describe_delay() const;
     [[nodiscard]] std::string describe_loss() const;
 
     kv& map_;
@@ -66,6 +76,7 @@ private:
     hosted_group& group_;
     net::loop& loop_;
     const request& wanted_;
+    const net::monotonic_time deadline_;
     kv::held_lock held_;
     net::event cancelled_;
     /// Set when any condition may have changed. One coroutine at a time waits for it, and resets it.

@@ -36,6 +36,9 @@ kv::item kv_machine::item_of(std::string_view key, const record* stored) const {
     if (stored->deadline) {
         made.ttl = std::chrono::ceil<std::chrono::milliseconds>(*stored->deadline - time());
     }
+    if (stored->value.lease != lease_id()) {
+        made.lease = stored->value.lease;
+    }
     return made;
 }
 
@@ -117,10 +120,14 @@ void kv_machine::execute(const kv_step& step, const command& next, kv_reply& rep
     case kv_action::put:
         put(step.key, step.value, kv_deadline(step, next), {});
         break;
+    case kv_action::put_keeping:
+        put_keeping(step.key, step.value, kv_deadline(step, next));
+        break;
     case kv_action::put_leased:
         put(step.key, step.value, std::nullopt, lease_id{step.number});
         break;
     case kv_action::set_ttl:
+        reply.found = revision(step.key);
         if (const kv_value* const found = find(step.key)) {
             put(step.key, std::string(found->text), kv_deadline(step, next), {});
         }
@@ -158,6 +165,12 @@ void kv_machine::execute(const kv_step& step, const command& next, kv_reply& rep
 }
 
 void kv_machine::put(std::string_view key, std::string_view value, log_deadline deadline, lease_id lease) {
+    // The holder of a lock notices a write to its key by the loss of the lease. Otherwise, its fencing number would
+    // change.
+    if (const auto own = claims_.find(lease);
+        own != claims_.end() && own->second.is_granted && own->second.key == key) {
+        lease = {};
+    }
     record& edited = edit_record(key, deadline);
     std::string& text = edited.value.text;
     // A value of another size gets new memory, so that no key keeps that of a larger value.
@@ -175,6 +188,15 @@ void kv_machine::put(std::string_view key, std::string_view value, log_deadline 
     feed_.publish({is_new ? change_kind::added : change_kind::changed, revision(), key, value});
     if (!queues_.empty()) {
         note_lock(key);
+    }
+}
+
+void kv_machine::put_keeping(std::string_view key, std::string_view value, log_deadline deadline) {
+    const record* const found = records().find(key);
+    if (found != nullptr && (found->deadline || found->value.lease != lease_id())) {
+        put(key, value, found->deadline, found->value.lease);
+    } else {
+        put(key, value, deadline, {});
     }
 }
 
@@ -238,8 +260,8 @@ void kv_machine::end_lease(lease_id lease, change_kind kind) {
     if (const auto ended = claims_.extract(lease)) {
         queues_.erase({ended.mapped().key, lease});
         note_lock(ended.mapped().key);
-        feed_.wake(lease);
     }
+    feed_.wake(lease);
 }
 
 // --- Locks.
@@ -268,8 +290,8 @@ void kv_machine::hand_over_locks() {
             continue;
         }
         if (claim& next = claims_.at(first); !next.is_granted && find(key) == nullptr) {
-            next.is_granted = true;
             put(key, next.holder, std::nullopt, first);
+            next.is_granted = true;
         }
         feed_.wake(first);
     }
@@ -278,7 +300,8 @@ void kv_machine::hand_over_locks() {
 std::optional<log_index> kv_machine::fencing_number(lease_id claimant) const {
     const auto own = claims_.find(claimant);
     if (own == claims_.end()) {
-        return std::nullopt;
+        return leases_.contains(claimant) ? std::optional(log_index(static_cast<std::uint64_t>(claimant)))
+                                          : std::nullopt;
     }
     if (!own->second.is_granted) {
         return kv::absent;

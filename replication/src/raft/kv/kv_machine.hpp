@@ -40,7 +40,7 @@ struct kv_value {
 class kv_machine : public kv_store<kv_value> {
 public:
     explicit kv_machine(std::size_t history_bytes = 4UL * 1024 * 1024)
-        : kv_store("raft::kv, version 3"), feed_(*this, history_bytes) {}
+        : kv_store("raft::kv, version 4"), feed_(*this, history_bytes) {}
 
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
     void validate(std::span<const std::byte> data) const override;
@@ -61,7 +61,7 @@ public:
     [[nodiscard]] kv::item item_of(std::string_view key, const record* stored) const;
 
     /// Returns the fencing number of a lease that holds its lock, `kv::absent` while it waits for it, and nullopt if it
-    /// has ended or has lost the key.
+    /// has ended or has lost the key. For a lease without a lock, the number is its id.
     [[nodiscard]] std::optional<log_index> fencing_number(lease_id claimant) const;
 
     [[nodiscard]] kv_feed& feed() noexcept { return feed_; }
@@ -77,6 +77,8 @@ private:
     void check(const kv_step& step, kv_reply& reply, std::size_t& read_bytes) const;
     void execute(const kv_step& step, const command& next, kv_reply& reply);
     void put(std::string_view key, std::string_view value, log_deadline deadline, lease_id lease);
+    /// Like put(), but `deadline` applies only to a key that has neither a deadline nor a lease.
+    void put_keeping(std::string_view key, std::string_view value, log_deadline deadline);
     void add(const kv_step& step, kv_reply& reply);
     /// Returns the revision that the key had.
     log_index remove(std::string_view key, change_kind kind);

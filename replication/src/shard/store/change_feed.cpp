@@ -102,6 +102,70 @@ subscription change_feed::follow(detail::follow_request request, detail::patch_c
     });
 }
 
+subscription change_feed::watch(const object_type& type, std::string key, change_callback callback,
+                                std::function<void()> on_loaded) {
+    auto added = std::make_shared<watcher>();
+    added->on_loaded = std::move(on_loaded);
+    const auto notify = std::make_shared<change_callback>(std::move(callback));
+    if (objects_->find_object(type, key) != nullptr) {
+        added->begin = [this, &type, key, notify] {
+            const stored_object* const found = objects_->find_object(type, key);
+            if (found != nullptr && !found->is_removed() && time_for(*found) < found->deadline()) {
+                (*notify)({objects_->unpack(found->index())});
+            }
+        };
+    }
+    added->changes = subscribe(type, std::move(key), [own = added.get(), notify](const change& seen) {
+        // This call has the present state, too.
+        own->begin = nullptr;
+        (*notify)(seen);
+    });
+    return start(std::move(added));
+}
+
+subscription change_feed::watch(detail::follow_request request, detail::patch_callback callback) {
+    auto added = std::make_shared<watcher>();
+    added->on_loaded = std::exchange(request.on_loaded, nullptr);
+    const auto notify = std::make_shared<detail::patch_callback>(std::move(callback));
+    if (const stored_object* const found = objects_->find_object(*request.type, request.key)) {
+        const std::uint64_t now = time_for(*found);
+        const detail::shared_patch first = std::make_shared<detail::object_patch>(
+            detail::object_patch{request.key, request.snapshot(*found), true, {}, now, now});
+        added->begin = [notify, first] {
+            (*notify)(first);
+        };
+    }
+    added->changes =
+        follow(std::move(request), [own = added.get(), notify](const detail::shared_patch& next) {
+            try {
+                if (const std::function<void()> begin = std::exchange(own->begin, nullptr)) {
+                    begin();
+                }
+            } catch (...) {
+                // The subscriber's copy must not miss a patch.
+                (*notify)(next);
+                throw;
+            }
+            (*notify)(next);
+        });
+    return start(std::move(added));
+}
+
+subscription change_feed::start(std::shared_ptr<watcher> added) {
+    // These are two calls, since the first may throw or end the subscription.
+    for (const auto step : {&watcher::begin, &watcher::on_loaded}) {
+        if ((*added).*step) {
+            defer([weak = std::weak_ptr(added), step] {
+                const std::shared_ptr<watcher> alive = weak.lock();
+                if (alive != nullptr && (*alive).*step) {
+                    std::exchange((*alive).*step, nullptr)();
+                }
+            });
+        }
+    }
+    return subscription(std::move(added));
+}
+
 void change_feed::defer(std::function<void()> callback) {
     deferred_.push_back(std::move(callback));
     wake_();
@@ -594,9 +658,13 @@ void change_feed::deliver(const error_handler& failed, std::size_t count) {
     }
 }
 
-subscription detail::subscribe(change_feed& changes, const object_type& type, std::string key,
-                               change_callback callback) {
-    return changes.subscribe(type, std::move(key), std::move(callback));
+subscription detail::watch(change_feed& changes, const object_type& type, std::string key,
+                           change_callback callback, std::function<void()> on_loaded) {
+    return changes.watch(type, std::move(key), std::move(callback), std::move(on_loaded));
+}
+
+subscription detail::watch(change_feed& changes, follow_request request, patch_callback callback) {
+    return changes.watch(std::move(request), std::move(callback));
 }
 
 subscription detail::follow(change_feed& changes, follow_request request, patch_callback callback) {

@@ -61,6 +61,14 @@ public:
     /// Subscribes to patches (object_patch.hpp). This makes each change of the objects more expensive.
     [[nodiscard]] subscription follow(detail::follow_request request, detail::patch_callback callback);
 
+    /// Like subscribe(), but also reports an object that exists already, by the end of the next round. Then calls
+    /// `on_loaded`, if given.
+    [[nodiscard]] subscription watch(const object_type& type, std::string key, change_callback callback,
+                                     std::function<void()> on_loaded);
+
+    /// Like follow() for one key, but the patches start from bottom, and follow_request::on_loaded is called.
+    [[nodiscard]] subscription watch(detail::follow_request request, detail::patch_callback callback);
+
     /// Calls `callback` once, at the end of the next round. By then, all earlier changes have been delivered.
     void defer(std::function<void()> callback);
 
@@ -136,6 +144,17 @@ private:
         callback_list<notification> followers = {};
         std::list<topic>::iterator position = {};
     };
+
+    /// A subscriber of watch().
+    struct watcher {
+        /// Reports the present state; empty once that is done.
+        std::function<void()> begin;
+        std::function<void()> on_loaded;
+        subscription changes;
+    };
+
+    /// Schedules the watcher's `begin` and `on_loaded`.
+    [[nodiscard]] subscription start(std::shared_ptr<watcher> added);
 
     void changed_locally(const stored_object& object) noexcept override;
     void changed_remotely(const stored_object& object) noexcept override;

@@ -654,7 +654,7 @@ BOOST_FIXTURE_TEST_CASE(tokens_and_levels_cover_operations, trio) {
     BOOST_TEST(await(polled) == "tea? ");
 
     bob.say("yes");
-    BOOST_TEST(await(2, bob.host->write_barrier(consistency_level::all, 1s)).is_ok());
+    BOOST_TEST(await(2, bob.host->write_barrier(call_options(consistency_level::all, 1s))).is_ok());
     BOOST_TEST(cat.heard == "tea? yes ");
 }
 

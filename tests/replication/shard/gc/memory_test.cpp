@@ -260,8 +260,9 @@ BOOST_FIXTURE_TEST_CASE(full_nodes_refuse_writes_and_drop_nothing_even_from_a_ca
     std::size_t accepted = 0;
     result<> written;
     for (; accepted < 200; ++accepted) {
-        written = await(1, pages[1]->update(operations[0], std::to_string(accepted),
-                                            text_number(0, entry_bytes), consistency_level::all, 1s));
+        written =
+            await(1, pages[1]->update(operations[0], std::to_string(accepted), text_number(0, entry_bytes),
+                                      call_options(consistency_level::all, 1s)));
         if (!written) {
             break;
         }

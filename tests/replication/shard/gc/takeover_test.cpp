@@ -178,7 +178,7 @@ private:
                 is_sale ? items.decrement(amount) : items.increment(amount);
                 sum.tried += amount;
             };
-            const result<acknowledgements> written = co_await tea.update(step, level, 200ms);
+            const result<acknowledgements> written = co_await tea.update(step, call_options(level, 200ms));
             sum.confirmed += written ? amount : 0;
         }
     }
@@ -509,7 +509,7 @@ BOOST_AUTO_TEST_CASE(a_keyspace_passes_a_sale_to_the_replica_that_has_the_rights
     }
     lab.propagate();
     const auto change = [&](node_id id, std::int64_t amount) {
-        return lab.await(id, spaces[id - 1]->update(*add, "tea", amount, consistency_level::all, 5s));
+        return lab.await(id, spaces[id - 1]->update(*add, "tea", amount, consistency_level::all));
     };
     for (node_id stocker = 1; stocker <= 3; ++stocker) {
         BOOST_TEST(change(stocker, 3).is_ok());

@@ -201,8 +201,46 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_the_elements_that_are_new, bench) {
     deliver();
     join("guests", {});
     deliver();
-    const std::vector<std::string> expected{"carl of 3", "dora emil fay of 6"};
+    const std::vector<std::string> expected{"ann bob of 2", "carl of 3", "dora emil fay of 6"};
     BOOST_TEST(told == expected, boost::test_tools::per_element());
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_begins_with_the_present_value_if_there_is_one, bench) {
+    add("guests", "ann");
+    add("busy", "ann");
+    add("gone", "ann");
+    open<text_set>("gone").remove();
+    for (const auto& [key, expected] :
+         {std::pair("guests", "1."), {"busy", "2."}, {"gone", "."}, {"missing", "."}}) {
+        std::string calls;
+        const subscription watching = open<text_set>(key).on_change(
+            [&](const text_set& all) { calls += std::to_string(all.size()); }, [&] { calls += '.'; });
+        if (key == std::string_view("busy")) {
+            add(key, "bob");
+        }
+        deliver();
+        BOOST_TEST(calls == expected);
+    }
+    std::string present;
+    const subscription events =
+        open<text_set>("guests").on_change(log.recorder(), [&] { present = log.take(); });
+    deliver();
+    BOOST_TEST(present == "added +ann");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_that_throws_at_the_present_value_misses_no_change, bench) {
+    add("guests", "ann");
+    std::string seen;
+    const subscription watching =
+        open<text_set>("guests").on_change([&](const text_set& all, const auto& event) {
+            if (event.kind == change_kind::added) {
+                throw std::runtime_error("a bug");
+            }
+            seen = text_of(all);
+        });
+    add("guests", "bob");
+    deliver();
+    BOOST_TEST((failures == 1 && seen == "ann bob"));
 }
 
 BOOST_FIXTURE_TEST_CASE(subscribing_to_new_elements_does_not_remove_anything_from_the_pending_delta, bench) {
@@ -242,7 +280,7 @@ BOOST_FIXTURE_TEST_CASE(a_change_that_the_store_undoes_causes_no_event, bench) {
     join("guests", {"bob"});
     objects.restore(types.at<text_set>().id(), "guests", before);
     deliver();
-    BOOST_TEST(events == 0);
+    BOOST_TEST(events == 1, "only the present value is reported");
 }
 
 BOOST_FIXTURE_TEST_CASE(only_interested_subscribers_are_called, bench) {
@@ -441,7 +479,7 @@ BOOST_FIXTURE_TEST_CASE(a_listing_skips_removed_objects_in_steps, bench) {
     BOOST_TEST((listing.advance(objects, budget) == key_listing::page({"1:"}, false)));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_subscription_in_the_middle_of_a_round_gets_only_later_changes, bench) {
+BOOST_FIXTURE_TEST_CASE(a_subscription_in_the_middle_of_a_round_gets_no_change_twice, bench) {
     const subscription earlier = watch_prefix("", [](const auto&, const auto&) {});
     add("first", "ann");
     add("guests", "ann");
@@ -449,7 +487,7 @@ BOOST_FIXTURE_TEST_CASE(a_subscription_in_the_middle_of_a_round_gets_only_later_
     add("guests", "bob");
     const subscription later = open<text_set>("guests").on_change(log.recorder());
     add("guests", "eve");
-    BOOST_TEST(events_at(1) == "changed +eve");
+    BOOST_TEST(events_at(1) == "added +ann +bob; changed +eve");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_join_without_an_effect_hides_no_later_change, bench) {
@@ -466,7 +504,7 @@ BOOST_FIXTURE_TEST_CASE(an_expired_object_returns_if_the_time_is_set_back, bench
     int expiries = 0;
     const subscription any =
         changes.subscribe([&](const change& seen) { expiries += seen.is_expired ? 1 : 0; });
-    BOOST_TEST(events_at(99) == "");
+    BOOST_TEST(events_at(99) == "added +ann");
     BOOST_TEST(events_at(150) == "expired -ann");
     BOOST_TEST(events_at(100) == "");
     BOOST_TEST(events_at(99) == "added +ann");
@@ -479,13 +517,15 @@ BOOST_FIXTURE_TEST_CASE(
     add_until("ann", 100);
     const subscription watching = open<timed_set>("banned").on_change(log.recorder());
     int calls = 0;
-    subscription once = open<timed_set>("banned").on_change([&](const auto&, const auto&) {
-        ++calls;
-        once.end();
+    subscription once = open<timed_set>("banned").on_change([&](const auto&, const auto& event) {
+        if (event.kind != change_kind::added || calls > 0) {
+            ++calls;
+            once.end();
+        }
     });
     objects.set_wall_time(100);
     add_until("bob", 200);
-    BOOST_TEST(events_at(100) == "expired -ann; added +bob");
+    BOOST_TEST(events_at(100) == "added +ann; expired -ann; added +bob");
     BOOST_TEST(calls == 1);
 }
 

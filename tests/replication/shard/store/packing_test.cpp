@@ -442,7 +442,7 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
         unstable::objects(*one).pack({});
     }
     std::int64_t seen = 0;
-    const subscription watching = one->on_change([&](const replication::change& event) {
+    const subscription watching = one->on_any_change([&](const replication::change& event) {
         if (event.is_expired) {
             first.update([](auto hits) { hits.increment(7); });
             seen = event.state<replication::counter>()->value();

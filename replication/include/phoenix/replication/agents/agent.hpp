@@ -124,7 +124,7 @@ public:
     [[nodiscard]] net::task<result<agent_page>>
     list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
          const consistency_level& wanted = consistency_level::majority,
-         net::nanoseconds timeout = raft::default_timeout) {
+         net::nanoseconds timeout = replication::default_timeout) {
         return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix), std::string(cursor),
                         limit, wanted, timeout);
     }

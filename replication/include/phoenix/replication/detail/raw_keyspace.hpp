@@ -29,7 +29,6 @@ class shard;
 namespace phoenix::replication {
 
 class keyspace;
-struct request_options;
 
 namespace detail {
 class keyspace_clients;
@@ -56,6 +55,19 @@ public:
 
 using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;
 
+/// The parts of a request besides its level and its timeout.
+struct raw_options {
+    /// See call_options::token. If no replica reaches the token, the request is rejected like node::reach().
+    causal_token* token = nullptr;
+    /// These two are the parts of an `expiry`.
+    std::optional<std::chrono::microseconds> lifetime = {};
+    bool keeps_deadline = false;
+    /// See keyspace_operation::preferring().
+    node_id preferred = 0;
+    /// Makes a listing or an operation use this shard, whatever the key. It must be below keyspace_options::shards.
+    std::optional<std::uint32_t> shard = {};
+};
+
 /// The input of an operation on the replica that carries it out.
 struct operation_call {
     /// The shard. An operation may use all keys that have the same tag as `key`.
@@ -66,7 +78,7 @@ struct operation_call {
     std::optional<std::chrono::microseconds> lifetime;
     /// Null unless raw_keyspace::set_companions() was called.
     shard_companion* companion = nullptr;
-    /// See request_options.
+    /// See raw_options.
     bool keeps_deadline = false;
 };
 
@@ -126,23 +138,23 @@ public:
 
     [[nodiscard]] net::task<result<operation_reply>>
     call_raw(std::uint64_t id, operation_kind kind, std::string key, std::vector<std::byte> argument,
-             consistency_level wanted, net::nanoseconds timeout, request_options extras);
+             consistency_level wanted, net::nanoseconds timeout, raw_options extras);
 
     [[nodiscard]] net::task<result<acknowledgements>> remove_raw(const object_type& type, std::string key,
                                                                  consistency_level wanted,
                                                                  net::nanoseconds timeout,
-                                                                 request_options extras);
+                                                                 raw_options extras);
 
     /// The value is the encoded state in the latest version of the type; empty if the object is absent or has expired.
     [[nodiscard]] net::task<result<std::vector<std::byte>>> read_raw(const object_type& type, std::string key,
                                                                      consistency_level wanted,
                                                                      net::nanoseconds timeout,
-                                                                     request_options extras);
+                                                                     raw_options extras);
 
     [[nodiscard]] net::task<result<key_page>> list_raw(const object_type* type, std::string prefix,
                                                        std::optional<std::string> after, std::size_t limit,
                                                        consistency_level wanted, net::nanoseconds timeout,
-                                                       request_options extras);
+                                                       raw_options extras);
 
     /// Calls `callback` with the present state, which may be bottom, and then after changes and at the deadline.
     [[nodiscard]] subscription watch_raw(const object_type& type, std::string key, change_callback callback);

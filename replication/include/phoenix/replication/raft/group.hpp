@@ -9,6 +9,9 @@
 // fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
 // names the missing nodes. A node that has just started waits longer, so that it can reach the others first.
 //
+// A write is always agreed by a majority, so it takes the levels `local` and `majority`, and their durable forms if the
+// node has a directory. Other levels, and tokens, throw errc::invalid_options.
+//
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its node exists.
 #pragma once
 
@@ -16,6 +19,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/detail/raft/entry.hpp>
 #include <phoenix/replication/events.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
@@ -273,8 +277,6 @@ class consensus;
 class hosted_group;
 struct waiting_operation;
 
-inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
-
 /// The size of the largest command, in bytes.
 inline constexpr std::size_t command_bytes_max = 512UL * 1024;
 
@@ -350,7 +352,7 @@ public:
     ~pipeline();
 
     /// Proposes a command without waiting. The pipeline keeps it until next() has returned its result, so limit size().
-    void push(std::vector<std::byte> command, net::nanoseconds timeout = default_timeout);
+    void push(std::vector<std::byte> command, const call_options& options = {});
 
     /// Waits for the result of the oldest command, but not beyond its timeout, which counts from push(). A cancelled
     /// wait skips nothing. Precondition: !empty(), and no other call is waiting.
@@ -399,12 +401,12 @@ public:
     /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter. If the state
     /// machine cannot keep up, the command is rejected with errc::overloaded (tuning.raft.apply_backlog_max).
     [[nodiscard]] net::task<result<receipt>> propose(std::vector<std::byte> command,
-                                                     net::nanoseconds timeout = default_timeout);
+                                                     const call_options& options = {});
 
     /// Like propose(), but rejects the command if another node leads the group. receipt::leader then names that node,
     /// so that the client can send its commands there.
     [[nodiscard]] net::task<result<receipt>> propose_if_leading(std::vector<std::byte> command,
-                                                                net::nanoseconds timeout = default_timeout);
+                                                                const call_options& options = {});
 
     /// Returns an empty pipeline. Concurrent calls of propose() also share commits, but have no order.
     [[nodiscard]] raft::pipeline pipeline() noexcept { return raft::pipeline(*hosted_); }
@@ -412,22 +414,21 @@ public:
     /// Settles a proposal whose outcome is unknown, even if another node made it. Afterwards, the proposal either has
     /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time, or has
     /// forgotten the proposal for good (errc::outcome_expired).
-    [[nodiscard]] net::task<result<receipt>> resolve(operation_id which,
-                                                     net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<receipt>> resolve(operation_id which, const call_options& options = {});
 
-    // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
-    // of the next two calls, or after a committed proposal.
+    // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after
+    // catch_up(), or after a committed proposal.
 
     /// Prepares a linearizable read: waits until this node's state contains everything that was committed on any node
     /// before the call. Otherwise, the result is `rejected` with errc::unavailable, and the state must not be read.
-    [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout = default_timeout);
+    ///
+    /// At the level `local`, the state may be arbitrarily stale. The call then waits until this node has had the data
+    /// once, and its state is no older than its disk. That takes a leader only if the log has ended with commands that
+    /// are not known to be committed (docs/guides/raft.md). The task throws errc::invalid_options for any level but
+    /// `local` and `majority`.
+    [[nodiscard]] net::task<result<>> catch_up(const call_options& options = {});
 
-    /// Prepares a local read, which needs no other node but may be arbitrarily stale. Waits until this node has had
-    /// the data once, and its state is no older than its disk. That takes a leader if the log has ended with commands
-    /// that are not known to be committed (docs/guides/raft.md). Throws errc::unavailable with the reason.
-    [[nodiscard]] net::task<> allow_stale_read(net::nanoseconds timeout = default_timeout);
-
-    /// True if allow_stale_read() would not wait.
+    /// True if catch_up() at the level `local` would not wait.
     [[nodiscard]] bool is_readable() const noexcept;
 
     /// The command::index of the last entry that this node has applied; 0 while it has no complete state.

@@ -89,9 +89,10 @@ struct follow_request {
     first_state first = first_state::whole;
 };
 
-// These two call change_feed, whose header is not installed.
-[[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
-                                     change_callback callback);
+// These three call change_feed, whose header is not installed.
+[[nodiscard]] subscription watch(change_feed& changes, const object_type& type, std::string key,
+                                 change_callback callback, std::function<void()> on_loaded);
+[[nodiscard]] subscription watch(change_feed& changes, follow_request request, patch_callback callback);
 [[nodiscard]] subscription follow(change_feed& changes, follow_request request, patch_callback callback);
 
 template <class T>
@@ -195,10 +196,6 @@ public:
     using value_type = visible_type<T>;
     using callback = std::function<void(const value_type&, const change_event<value_type>&)>;
 
-    event_source() = default;
-
-    event_source(const T& state, std::uint64_t now) : state_(state), exists_(now < end_of(state)) {}
-
     /// True if the source is as good as new.
     [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(state_); }
 
@@ -246,7 +243,7 @@ private:
         }
     }
 
-    T state_;
+    T state_ = T();
     /// True if the subscriber has last seen the value in `state_`, and false if it has seen bottom.
     bool exists_ = false;
 };
@@ -273,18 +270,21 @@ struct event_subscriber {
     subscription patches;
 };
 
-/// Reports the later changes of one object, whose state is `present` at the cluster time `now`.
+/// Reports the present state of one object, and its changes.
 template <class T>
 [[nodiscard]] subscription watch_object(change_feed& changes, const object_type& type, std::string key,
-                                        const T& present, std::uint64_t now,
-                                        typename event_source<T>::callback callback) {
+                                        typename event_source<T>::callback callback,
+                                        std::function<void()> on_loaded) {
     return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
-        return follow(
-            changes,
-            {.type = &type, .key = std::move(key), .wants_expiry = true, .snapshot = &snapshot_of<T>},
-            [source = event_source<T>(present, now), guarded](const shared_patch& patch) mutable {
-                source.apply(*patch, guarded);
-            });
+        return watch(changes,
+                     {.type = &type,
+                      .key = std::move(key),
+                      .wants_expiry = true,
+                      .snapshot = &snapshot_of<T>,
+                      .on_loaded = std::move(on_loaded)},
+                     [source = event_source<T>(), guarded](const shared_patch& patch) mutable {
+                         source.apply(*patch, guarded);
+                     });
     });
 }
 
