@@ -406,9 +406,10 @@ private:
         result<> written;
         if (which == object) {
             replication::object<number> target = peer.open<number>(handles->key);
-            written = co_await target.update(edit, level, timeout);
+            written = co_await target.update(edit, replication::call_options(level, timeout));
         } else if (which == placed) {
-            written = co_await handles->space.update(handles->add, handles->key, 1, level, timeout);
+            written = co_await handles->space.update(handles->add, handles->key, 1,
+                                                     replication::call_options(level, timeout));
         } else if (which == persistent_field) {
             written = co_await handles->agent.balance.update(increment, timeout);
         } else if (which == consensus_field) {
@@ -434,17 +435,20 @@ private:
         if (which == object) {
             found.value = handles->own->open<number>(handles->key)->get_or(0);
         } else if (which == placed) {
-            const auto held = co_await handles->space.read<number>(handles->key, local, timeout);
+            const auto held =
+                co_await handles->space.read<number>(handles->key, replication::call_options(local, timeout));
             found = {held, held.value.get_or(0)};
         } else if (which == persistent_field) {
             found = co_await handles->agent.balance.read(local, timeout);
         } else if (which == consensus_field) {
             found = co_await handles->agent.limit.read(local, timeout);
         } else if (which == kv_key) {
-            const auto item = co_await handles->map.get(handles->key, local, timeout);
+            const auto item =
+                co_await handles->map.read(handles->key, replication::call_options(local, timeout));
             found = {item, item.value.found ? std::stoll(item.value.found->value) : 0};
         } else if (which == machine) {
-            co_await handles->group.allow_stale_read(timeout);
+            co_await replication::or_throw(handles->group.catch_up(
+                replication::call_options(replication::consistency_level::local, timeout)));
             const auto& counts = handles->commands->counts;
             found.value = counts.contains(handles->key) ? counts.at(handles->key) : 0;
         } else {
@@ -462,8 +466,8 @@ private:
         for (;;) {
             const std::uint64_t luck = is_writing_ ? random_.below(4) : 0;
             if (luck == 0) {
-                const auto page =
-                    co_await handles->space.list<number>(prefix, std::nullopt, 1000, local, timeout);
+                const auto page = co_await handles->space.list<number>(
+                    prefix, std::nullopt, 1000, replication::call_options(local, timeout));
                 const std::vector<std::string>& keys = page.value.keys;
                 const auto was_removed = [&own](const std::string& key) {
                     return own.removed.contains(key);
@@ -474,13 +478,15 @@ private:
                 }
             } else if (luck == 1 && !own.present.empty()) {
                 const std::string key = own.present.extract(std::prev(own.present.end())).value();
-                const auto done = co_await handles->space.remove<number>(key, durable, timeout);
+                const auto done =
+                    co_await handles->space.remove<number>(key, replication::call_options(durable, timeout));
                 if (done) {
                     own.removed.insert(key);
                 }
             } else {
                 const std::string key = prefix + std::to_string(++last_key_);
-                const auto done = co_await handles->space.update(handles->add, key, 1, durable, timeout);
+                const auto done = co_await handles->space.update(handles->add, key, 1,
+                                                                 replication::call_options(durable, timeout));
                 if (done) {
                     own.present.insert(key);
                 }

@@ -189,7 +189,8 @@ net::task<result<key_page>> node::list_keys(const object_type* type, std::string
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
     detail::expect_no_token(options, "listing objects");
-    const auto read = co_await net::as_result(net::with_deadline(impl_->until_directory_read(), options.timeout));
+    const auto read =
+        co_await net::as_result(net::with_deadline(impl_->until_directory_read(), options.timeout));
     if (read.error() == net::errc::timed_out) {
         co_return result<>::rejected(errc::not_ready, "this node has not read its directory yet");
     }

@@ -99,7 +99,7 @@ BOOST_AUTO_TEST_CASE(every_group_applies_its_committed_log_before_anybody_sees_i
     start_again(ending::stopped);
     std::vector<int> reported;
     subscription following = ann->limit.on_change([&](const int& limit) { reported.push_back(limit); });
-    await(1, limits->allow_stale_read());
+    await(1, or_throw(limits->catch_up(consistency_level::local)));
     BOOST_TEST(machine->limit == 20);
     world.run_for(2s);
     BOOST_TEST(reported == std::vector{20}, boost::test_tools::per_element());
@@ -107,7 +107,7 @@ BOOST_AUTO_TEST_CASE(every_group_applies_its_committed_log_before_anybody_sees_i
 
     partition({1});
     start_again(ending::lost_power);
-    await(1, limits->allow_stale_read());
+    await(1, or_throw(limits->catch_up(consistency_level::local)));
     BOOST_TEST(machine->limit == 20);
 }
 
@@ -116,11 +116,11 @@ BOOST_AUTO_TEST_CASE(a_stale_read_waits_for_a_leader_if_a_crash_has_followed_a_c
     await(1, settings().put("route", "south")).throw_if_failed();
     partition({1});
     start_again(ending::lost_power);
-    const auto alone = await(1, settings().get("route", consistency_level::local));
+    const auto alone = await(1, settings().read("route", consistency_level::local));
     BOOST_TEST((alone.error == errc::unavailable));
     BOOST_TEST(alone.reason.find("only a leader can tell") != std::string::npos, alone.reason);
     heal();
-    const auto linked = await(1, settings().get("route", consistency_level::local, 30s));
+    const auto linked = await(1, settings().read("route", call_options(consistency_level::local, 30s)));
     BOOST_TEST(linked.value_or_throw().found.value().value == "south");
 }
 
@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(a_listing_waits_until_the_directory_is_read) {
     at(1)->open<counter>("hits").update([](auto hits) { hits.increment(); });
     restart(at(1), ending::stopped);
     await([this] { return at(1).is_running(); });
-    BOOST_TEST(await(1, at(1)->list<counter>("")).keys.size() == 1U);
+    BOOST_TEST(await(1, at(1)->list<counter>("")).value.keys.size() == 1U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -86,7 +86,7 @@ struct office : test_cluster {
         for (int left = 5; left > 0; --left) {
             lost = draw(on);
         }
-        kv_position = await(on, jobs(on).get("job")).value_or_throw().watch_from;
+        kv_position = await(on, jobs(on).read("job")).value_or_throw().watch_from;
         own_position = printers.at(on).applied().next();
     }
 
