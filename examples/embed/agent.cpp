@@ -34,6 +34,8 @@ struct worker_state {
     field<log<std::string>> audit{policy::audit_log};                  // must be on disk
     field<std::string> last_result{policy::cache_data.with_ttl(5min)}; // stays on its node
     field<std::string> price_list{policy::cache.with_ttl(1min)};       // is shared, but may vanish
+    field<counter> own_refunds{policy::crdt};                          // small amounts, which may lag
+    field<counter> agreed_refunds{policy::consensus};                  // large ones, which must be agreed on
 };
 
 struct server {
@@ -75,8 +77,7 @@ net::task<> move_to(agent<worker_state>* worker, std::string region) {
         next.region = region;
     };
     // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
-    const replication::result<> result =
-        co_await worker->settings.update(change, consistency_level::local, 30s);
+    const replication::result<> result = co_await worker->settings.update(change, 30s);
     report("move " + region, result);
 }
 
@@ -85,9 +86,20 @@ net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
     report("cache " + prices, result);
 }
 
+// A call chooses its tier by choosing a field, since the fields of all tiers have the same type.
+net::task<> refund(agent<worker_state>* worker, int amount) {
+    field<counter>& refunds = amount < 100 ? worker->own_refunds : worker->agreed_refunds;
+    const auto add = [amount](auto total) {
+        total.increment(amount);
+    };
+    const replication::result<> result = co_await refunds.update(add);
+    report("refund " + std::to_string(amount), result);
+}
+
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const auto requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
+    const replication::call_options everywhere(consistency_level::all, 20s);
+    const auto requests = co_await at->worker.request_count.read(everywhere);
     std::cout << "  node " << at->node.self().node << " asks all nodes: requests "
               << requests.value_or_throw().value() << std::endl;
 }
@@ -125,6 +137,8 @@ net::task<> partition(server* one, server* three) {
     co_await work(&three->worker, "pour");
     co_await move_to(&one->worker, "south");
     co_await move_to(&three->worker, "west");
+    co_await refund(&three->worker, 5);
+    co_await refund(&three->worker, 500);
     co_await show(one);
     co_await show(three);
 

@@ -460,13 +460,14 @@ struct lamp {
 
 net::task<> supervise(node& node) {
     std::set<std::string> lamps;
-    const subscription watching = node.agents().on_change<lamp>([&](const agents::agent_event& event) {
+    const auto track = [&](const agents::agent_event& event) {
         if (event.kind == change_kind::added) {
             lamps.emplace(event.agent);
         } else if (event.kind != change_kind::changed) { // removed or expired
             lamps.erase(std::string(event.agent));
         }
-    });
+    };
+    const subscription watching = node.agents().on_change_prefix<lamp>("", track);
     agents::agent<lamp> hall = node.open_agent<lamp>("hall");
     co_await or_throw(hall.mode.set("on"));
     while (!lamps.contains("hall")) {

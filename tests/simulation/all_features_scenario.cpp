@@ -258,7 +258,7 @@ private:
                                                       replication::call_options(level, 2s));
         } else {
             auto agent = own->open_agent<courier>(name);
-            added = co_await agent.parcels.update(add, level, 2s);
+            added = co_await agent.parcels.update(add, replication::call_options(level, 2s));
         }
         if (added) {
             confirmed_[index].insert(number);
@@ -275,7 +275,7 @@ private:
             found = co_await own.placed->space.read<number_set>(name, replication::call_options(level, 2s));
         } else {
             auto agent = own->open_agent<courier>(name);
-            found = co_await agent.parcels.read(level, 2s);
+            found = co_await agent.parcels.read(replication::call_options(level, 2s));
         }
         if (found &&
             !std::ranges::all_of(due, [&](std::uint64_t each) { return found.value.contains(each); })) {

@@ -135,8 +135,7 @@ net::task<std::string> buggy_process::use_consensus() {
         co_return "the acknowledged value " + std::to_string(own_.agreed) + " is lost";
     }
     const std::uint64_t value = ++ledger_.last_value;
-    const replication::consistency_level wanted = replication::consistency_level::nodes(2);
-    const auto done = co_await agent.setting.set(value, wanted, client_timeout);
+    const auto done = co_await agent.setting.set(value, client_timeout);
     own_.agreed = done ? value : own_.agreed;
     co_return done ? "" : to_string(done);
 }

@@ -186,7 +186,7 @@ public:
             const auto change = [this](item<Release>& value) {
                 edit(value);
             };
-            net::task<result<>> update = is_rare ? target.set(fresh, 1s) : target.update(change, 1s);
+            auto update = is_rare ? target.set(fresh, 1s) : target.update(change, 1s);
             written = co_await std::move(update);
             fact = !written ? "" : kind == 5 ? "profile exists" : "settings exists";
         } else if (kind == 7) {

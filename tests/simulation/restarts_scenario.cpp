@@ -439,9 +439,9 @@ private:
                 co_await handles->space.read<number>(handles->key, replication::call_options(local, timeout));
             found = {held, held.value.get_or(0)};
         } else if (which == persistent_field) {
-            found = co_await handles->agent.balance.read(local, timeout);
+            found = co_await handles->agent.balance.read(replication::call_options(local, timeout));
         } else if (which == consensus_field) {
-            found = co_await handles->agent.limit.read(local, timeout);
+            found = co_await handles->agent.limit.read(replication::call_options(local, timeout));
         } else if (which == kv_key) {
             const auto item =
                 co_await handles->map.read(handles->key, replication::call_options(local, timeout));

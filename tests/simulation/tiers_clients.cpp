@@ -66,13 +66,6 @@ constexpr std::size_t counter_units_max = 63;
     return replication::agents::detail::field_access::bound_slot(target)->find_cell();
 }
 
-/// True if the cell that an update is changing has this element.
-[[nodiscard]] bool is_in_cell(const field<element_set>& target, std::uint64_t element) {
-    using cells = replication::agents::detail::cell_type_of<element_set>;
-    const replication::stored_object* const found = cell_of(target)->object();
-    return found != nullptr && cells::cell_in(*found).state().contains(element);
-}
-
 [[nodiscard]] bool is_agreed(const field_base& target) noexcept {
     return target.declared().consistency() == tier::consensus;
 }
@@ -188,6 +181,10 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
                 witness_.blame(std::string("a call has thrown an undocumented error: ") + e.what());
             }
             own->machine.note(e.what());
+            // A handle refuses to read on if a replica has lost what it has read.
+            if (std::string_view(e.what()).find("open the agent again") != std::string_view::npos) {
+                own->fields = own->self.open_agent<tiers::agent_state>("1");
+            }
         }
     }
 }
@@ -218,12 +215,15 @@ void tiers_clients::end_update(const process& own, const std::string& what,
 
 template <class T>
 net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::field<T>* target,
-                                                        unit_ledger* ledger) {
+                                                        unit_ledger* ledger,
+                                                        replication::causal_token* token) {
     field_call call = begin_call(*own, *target, false);
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
-    const auto answer = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
+    replication::call_options options(own->timeout());
+    options.token = token;
+    const auto answer = co_await target->read(inspect, options);
     const unit_ledger::units present = tiers::answered_value(answer);
     call.end = witness_.now();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units");
@@ -240,9 +240,11 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         return is_writing_ && ledger->size() < (is_set ? unit_ledger::units_max : tiers::counter_units_max);
     };
     std::optional<std::size_t> removed;
-    [[maybe_unused]] const bool is_forwarded = begin_call(*own, *target, true).is_forwarded;
+    // Another replica than that of the read may apply a removal. The token makes it wait for the element.
+    replication::causal_token seen;
+    replication::causal_token* const token = is_set ? &seen : nullptr;
     if (!may_update() || own->random(3) != 0) {
-        const unit_ledger::units present = co_await read_units(own, target, ledger);
+        const unit_ledger::units present = co_await read_units(own, target, ledger, token);
         const std::size_t chosen = ledger->size() - 1 - own->random(8);
         if (!is_set || !may_update() || !ledger->is_removable(chosen) || !present[chosen]) {
             co_return;
@@ -250,14 +252,8 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         removed = chosen;
     }
     const std::size_t unit = ledger->begin_update(begin_call(*own, *target, true), removed);
-    bool is_skipped = false;
     const auto change = [&](auto value) {
         if constexpr (is_set) {
-            // The read may have used another replica.
-            is_skipped = removed && is_forwarded && !tiers::is_in_cell(*target, *removed);
-            if (is_skipped) {
-                return;
-            }
             value.add(unit);
             if (removed) {
                 value.remove(*removed);
@@ -271,10 +267,10 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     const replication::consistency_level wanted = asks_for_more
                                                       ? replication::consistency_level::majority.durable()
                                                       : replication::consistency_level::local;
-    const replication::result<> result = co_await target->update(change, wanted, own->timeout());
+    const replication::call_options options(wanted, own->timeout(), removed ? token : nullptr);
+    const replication::result<> result = co_await target->update(change, options);
     const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target), asks_for_more ? 2 : 0);
-    ledger->end_update(unit, {is_skipped ? replication::outcome::rejected : result.outcome, disks,
-                              tiers::is_agreed(*target)});
+    ledger->end_update(unit, {result.outcome, disks, tiers::is_agreed(*target)});
     const std::string what = ledger->name() + ": update " + std::to_string(unit) +
                              (removed ? ", which removes " + std::to_string(*removed) + "," : "");
     end_update(*own, what, result, kind);
@@ -300,9 +296,9 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
         present = value;
     };
     const std::uint64_t luck = own->random(is_cached ? 3 : 2);
-    net::task<replication::result<>> writing = luck == 0   ? target->set(value, own->timeout())
-                                               : luck == 1 ? target->update(assign, own->timeout())
-                                                           : target->remove(own->timeout());
+    auto writing = luck == 0   ? target->set(value, own->timeout())
+                   : luck == 1 ? target->update(assign, own->timeout())
+                               : target->remove(own->timeout());
     const replication::result<> result = co_await std::move(writing);
     ledger->end_write(value, result.outcome, own->cluster_time(), own->self.admin().is_time_provisional());
     end_update(*own, ledger->name() + (luck == 2 ? ": invalidation " : ": write ") + std::to_string(value),
@@ -333,8 +329,7 @@ net::task<> tiers_clients::use_register(process* own) {
     const auto exchange = [this, at, value](std::uint64_t& present) {
         register_history_[at].expected = std::exchange(present, value);
     };
-    net::task<replication::result<>> writing =
-        is_blind ? target.set(value, own->timeout()) : target.update(exchange, own->timeout());
+    auto writing = is_blind ? target.set(value, own->timeout()) : target.update(exchange, own->timeout());
     const replication::result<> result = co_await std::move(writing);
     if (result) {
         register_history_[at].end = now();

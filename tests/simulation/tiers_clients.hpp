@@ -87,7 +87,8 @@ private:
                                         unit_ledger* ledger, success kind);
     template <class T>
     [[nodiscard]] net::task<unit_ledger::units>
-    read_units(process* own, replication::agents::field<T>* target, unit_ledger* ledger);
+    read_units(process* own, replication::agents::field<T>* target, unit_ledger* ledger,
+               replication::causal_token* token);
     [[nodiscard]] net::task<> use_value(process* own, number_field* target, value_ledger* ledger,
                                         success kind);
     [[nodiscard]] net::task<> use_register(process* own);

@@ -2,7 +2,6 @@
 
 #include <phoenix/net/when_all.hpp>
 
-#include "agents/fields/field_cell.hpp"
 #include "agents/fields/tier_backend.hpp"
 
 #include <algorithm>
@@ -12,16 +11,12 @@ namespace phoenix::replication::agents::detail {
 
 namespace {
 
-/// Waits until this node's copy of a field meets the level, if its tier has levels.
-[[nodiscard]] net::task<result<>> until_described(field_slot* slot, consistency_level wanted,
-                                                  net::nanoseconds timeout) {
-    const field_context& context = slot->context();
-    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
-    const result<> held = co_await slot->until_held(deadline);
-    if (!held || wanted.is_local() || !slot->is_shared()) {
-        co_return held;
+[[nodiscard]] net::task<result<>> read_field(field_handle field, call_options options) {
+    // Unless a token asks for more, an agent is read from this node's copies.
+    if (!options.level && options.token == nullptr) {
+        options.level = consistency_level::local;
     }
-    co_return co_await slot->locate(wanted, context.time_left(deadline));
+    co_return co_await field.slot->locate(options, field.floor);
 }
 
 /// Returns the first failure, if there is one.
@@ -36,44 +31,25 @@ namespace {
 
 } // namespace
 
-net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
+net::task<result<>> read_agent(handle_list fields, call_options options) {
     std::vector<net::task<result<>>> reads;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        // Before the node has loaded, nothing was fetched that could be outdated.
-        if (const field_cell* const cell = slot->find_cell();
-            cell != nullptr && !cell->is_here() && (cell->is_known() || !slot->context().host.is_loading())) {
-            reads.push_back(slot->until_held(deadline));
+    for (const field_handle& each : fields) {
+        if (each.slot->is_shared()) {
+            reads.push_back(read_field(each, options));
         }
     }
     co_return co_await await_all(std::move(reads));
 }
 
-causal_token token_of_agent(const slot_list& slots) {
-    causal_token all;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        if (field_cell* const cell = slot->find_cell()) {
-            all.merge(cell->token());
+net::task<result<>> remove_agent(handle_list fields, call_options options) {
+    std::vector<net::task<result<raft::operation_id>>> removals;
+    for (const field_handle& each : fields) {
+        if (result<> possible = each.slot->check_removable(); !possible) {
+            co_return each.slot->named(std::move(possible));
         }
+        removals.push_back(each.slot->remove(removal_scope::agent, options));
     }
-    return all;
-}
-
-net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited, net::nanoseconds timeout) {
-    std::vector<net::task<result<>>> waits;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        if (field_cell* const cell = slot->find_cell()) {
-            waits.push_back(cell->reach(awaited, net::later(slot->context().loop.now(), timeout)));
-        }
-    }
-    co_return co_await await_all(std::move(waits));
-}
-
-net::task<result<>> remove_agent(slot_list slots, consistency_level wanted, net::nanoseconds timeout) {
-    std::vector<net::task<result<>>> removals;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        removals.push_back(slot->remove(removal_scope::agent, wanted, timeout));
-    }
-    const std::vector<result<>> all = co_await net::when_all(std::move(removals));
+    const std::vector<result<raft::operation_id>> all = co_await net::when_all(std::move(removals));
     if (all.empty()) {
         co_return result<>();
     }
@@ -84,20 +60,15 @@ net::task<result<>> remove_agent(slot_list slots, consistency_level wanted, net:
     co_return *worst;
 }
 
-net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,
-                                                    net::nanoseconds timeout) {
-    std::vector<net::task<result<>>> reads;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        reads.push_back(until_described(slot.get(), wanted, timeout));
-    }
-    result<> fresh = co_await await_all(std::move(reads));
+net::task<result<agent_description>> describe_agent(handle_list fields, call_options options) {
+    result<> fresh = co_await read_agent(fields, options);
     if (!fresh) {
         co_return fresh;
     }
-    const bool has_shared_fields = std::ranges::any_of(slots, &field_slot::is_shared);
+    const bool has_shared_fields = std::ranges::any_of(fields, &field_slot::is_shared, &field_handle::slot);
     agent_description found;
     std::set<node_id> replicas;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
+    for (const auto& [slot, floor] : fields) {
         if (slot->has_value() && slot->is_shared()) {
             found.version.join(slot->backend().times().to_vector());
         }

@@ -1,9 +1,9 @@
 // Requests and replies between nodes, as a pure state machine. The bodies are messages of codec.
 //
-//   constexpr wire_method commits{"phoenix.commits"};
-//   serving = calls.serve<commit_query>(commits, [&](const rpc_call& call, commit_query query) { ... });
-//   calls.reply(call.id, commit_reply{17});         // in the handler, or later
-//   calls.start<commit_reply>(link, commits, commit_query{17}, 1s, [&](result<commit_reply> reply) { ... });
+//   constexpr wire_method echo{"echo"};
+//   serving = calls.serve<rpc_value>(echo, [&](const rpc_call& call, rpc_value asked) { ... });
+//   calls.reply(call.id, asked);                    // in the handler, or later
+//   calls.start<rpc_value>(link, echo, asked, 1s, [&](result<rpc_value> reply) { ... });
 //
 // Each request has exactly one reply, unless its link closes. Nothing is sent twice. All frames of a call use the lane
 // of its method, and handlers and callbacks run in the order in which the frames arrive. The protocol has no

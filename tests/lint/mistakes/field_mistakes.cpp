@@ -128,7 +128,7 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     // says: destroys a temporary struct or lambda twice
     (void)name.update([prefix](std::string& text) { text = prefix; });
     // says: a task is not its result: write co_await before the call
-    const phoenix::replication::result<> result = name.set("ann");
+    const phoenix::replication::result<phoenix::replication::raft::operation_id> result = name.set("ann");
 }
 
 void change_without_an_editor(pn_counter& count, phoenix::replication::agents::log<int>& entries) {

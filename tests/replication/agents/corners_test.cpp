@@ -2,7 +2,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
-#include "agents/fields/raft_fields.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -13,6 +12,7 @@ using namespace std::chrono_literals;
 using testing::error_of;
 using testing::says;
 using testing::state_lab;
+using testing::update_result;
 
 struct worker {
     field<counter> request_count{policy::request_count};
@@ -62,12 +62,15 @@ struct worker_lab : state_lab<worker> {
 struct sharing_lab : worker_lab {
     using texts = std::vector<std::string>;
 
-    void begin(node_id id, net::task<result<>> update) {
+    void begin(node_id id, net::task<update_result> update) {
         outcomes.emplace_back();
         machine(id).here().spawn(note(std::move(update), outcomes.size() - 1));
+        if (outcomes.size() == 1) {
+            world.run_for(10us);
+        }
     }
 
-    net::task<> note(net::task<result<>> update, std::size_t index) {
+    net::task<> note(net::task<update_result> update, std::size_t index) {
         try {
             const result<> ended = co_await std::move(update);
             outcomes[index] = to_string(ended.outcome);
@@ -92,7 +95,7 @@ struct sharing_lab : worker_lab {
     texts outcomes;
 };
 
-net::task<result<>> cancel_after(net::task<result<>> update, net::nanoseconds time) {
+net::task<update_result> cancel_after(net::task<update_result> update, net::nanoseconds time) {
     co_return co_await net::with_deadline(std::move(update), time);
 }
 
@@ -223,7 +226,7 @@ BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {
     world.run_for(500ms);
     apply(1, on(1).scores.update([](auto scores) { scores.put("ann", 3); }));
     world.rejoin(machine(1));
-    BOOST_TEST(*value_of(2, on(2).scores.read(consistency_level::all, 20s)).find("ann") == 3);
+    BOOST_TEST(*value_of(2, on(2).scores.read(call_options(consistency_level::all, 20s))).find("ann") == 3);
 }
 
 BOOST_AUTO_TEST_CASE(copies_of_fields_and_agents_are_handles) {
@@ -249,26 +252,48 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
     BOOST_TEST(value_of(2, on(2).sequence.read()) == 1);
 }
 
-BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
-    using agents::detail::raft_fields;
+BOOST_AUTO_TEST_CASE(any_node_settles_an_unknown_update) {
+    apply(1, on(1).sequence.set(1));
+    world.stall_disk(machine(2), 200ms);
+    world.stall_disk(machine(3), 200ms);
+    const update_result late = await(1, on(1).sequence.update(add_one, 50ms));
+    BOOST_TEST_REQUIRE((late.outcome == outcome::unknown));
+    apply(2, on(2).sequence.resolve(late.value));
 
-    struct silent_observer final : agents::detail::raft_field_observer {
-        void written(std::string_view /*key*/) override {}
+    world.isolate(machine(1));
+    const update_result lost = await(1, on(1).sequence.update(add_one, 50ms));
+    BOOST_TEST_REQUIRE((lost.outcome == outcome::unknown));
+    propagate();
+    BOOST_TEST((await(2, on(2).sequence.resolve(lost.value)).outcome == outcome::rejected));
+    BOOST_TEST(value_of(2, on(2).sequence.read()) == 2);
+    BOOST_TEST(says(text_of(2, on(2).name.resolve(raft::operation_id())), {"unknown", "consensus field"}));
+}
 
-        void erasing(std::string_view /*key*/, bool /*has_expired*/) override {}
+BOOST_AUTO_TEST_CASE(a_restarted_node_reports_no_old_setting_and_reads_its_copy_without_a_quorum) {
+    for (int setting = 1; setting <= 20; ++setting) {
+        apply(3, on(3).sequence.set(setting));
+    }
+    propagate();
+    world.isolate(machine(3));
+    restart(at(3), net::sim::ending::lost_power);
+    std::vector<int> seen;
+    const subscription watching =
+        on(3).sequence.on_change([&](int setting) { seen.push_back(setting); }, [&] { seen.push_back(-1); });
+    BOOST_TEST(value_of(3, on(3).sequence.read(consistency_level::local)) == 20);
+    BOOST_TEST((await(3, on(3).sequence.read()).error == errc::unavailable));
+    world.rejoin(machine(3));
+    propagate();
+    BOOST_TEST(seen == (std::vector{20, -1}), boost::test_tools::per_element());
+}
 
-        void restoring() override {}
-    } nobody;
-
-    const raft_fields fields(nobody);
-    const auto validate = [&](const auto& command) {
-        fields.validate(raft_fields::encode(command));
-    };
-    BOOST_CHECK_THROW(validate(agents::detail::expire_command{"tea", ~std::uint64_t{0}}), crdt::decode_error);
-    agents::detail::write_command write;
-    BOOST_CHECK_NO_THROW(validate(write));
-    write.ttl = ~std::uint64_t{0};
-    BOOST_CHECK_THROW(validate(write), crdt::decode_error);
+BOOST_AUTO_TEST_CASE(a_malformed_record_fails_only_its_own_field_and_can_be_removed) {
+    raft::kv agreed = detail::field_access::bound_slot(on(1).sequence)->context().agreed;
+    apply(1, agreed.put("worker.sequence/7", "tea"));
+    BOOST_TEST(
+        says(error_of([&] { value_of(2, on(2).sequence.read()); }), {"worker.sequence/7", "another type"}));
+    apply(2, on(2).lease.set("ann"));
+    apply(2, on(2).sequence.remove());
+    BOOST_TEST(value_of(3, on(3).sequence.read()) == 0);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -7,7 +7,6 @@
 
 #include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
-#include "agents/exchange/commit_exchange.hpp"
 #include "agents/exchange/conflict_server.hpp"
 #include "agents/exchange/schema_exchange.hpp"
 
@@ -35,14 +34,6 @@ using ids = std::vector<node_id>;
 bool has_text(std::string_view text, std::string_view part) {
     return text.find(part) != std::string_view::npos;
 }
-
-class empty_machine final : public raft::state_machine {
-    std::vector<std::byte> apply(const raft::command& /*next*/) override { return {}; }
-
-    void snapshot(crdt::byte_writer& /*out*/) const override {}
-
-    void restore(crdt::byte_reader& /*in*/) override {}
-};
 
 /// Records decisions. Each task takes `delay`, and then throws if `is_broken`.
 struct scripted_source final : conflict_source {
@@ -77,30 +68,22 @@ struct scripted_source final : conflict_source {
 };
 
 struct agent_process {
-    agent_process(net::loop& here, node& running, const std::vector<field_description>& fields,
-                  conflict_source& source, bool has_group)
-        : self(running), server(source), group(self.open_group("state", std::make_shared<empty_machine>())),
-          commits(std::make_shared<commit_exchange>(here, has_group ? std::optional(group) : std::nullopt)),
-          owned_schema(std::make_shared<schema_exchange>(fields)) {
-        group.follow_members(0);
-        self.admin().add_service(commits);
+    agent_process(node& running, const std::vector<field_description>& fields, conflict_source& source)
+        : self(running), server(source), owned_schema(std::make_shared<schema_exchange>(fields)) {
         self.admin().add_service(owned_schema);
         server.serve(self.rpc());
     }
 
     node& self;
     conflict_server server;
-    raft::group group;
-    std::shared_ptr<commit_exchange> commits;
     std::shared_ptr<schema_exchange> owned_schema;
     schema_exchange& schema = *owned_schema;
 };
 
-/// A node with the protocols. Changes of `fields` and `has_group` take effect at the next start of its process.
+/// A node with the protocols. Changes of `fields` take effect at the next start of its process.
 struct agent_host {
     testing::test_node& site;
     std::vector<field_description> fields;
-    bool has_group = true;
     scripted_source source = {};
     agent_process* running = nullptr;
 
@@ -128,12 +111,9 @@ public:
     /// Adds a node that dials all earlier ones. Its process starts when time passes.
     agent_host& add_host(std::vector<field_description> fields = {}) {
         agent_host& host = hosts_.emplace_back(agent_host{add(), std::move(fields)});
-        host.site.options.raft.directory = "/";
-        host.site.options.tuning.raft.log.journal.segment_bytes = 65'536;
         host.site.types = {};
         host.site.on_start = [&host](node& self) {
-            host.running = &host.site.keep<agent_process>(host.site.machine().here(), self, host.fields,
-                                                          host.source, host.has_group);
+            host.running = &host.site.keep<agent_process>(self, host.fields, host.source);
         };
         return host;
     }
@@ -297,130 +277,6 @@ BOOST_AUTO_TEST_CASE(fields_that_cannot_be_announced_are_refused_at_the_start) {
     };
     BOOST_TEST((error_of({raft_settings, request_count, merged_settings}) == errc::invalid_options));
     BOOST_TEST((error_of({{"w.large", std::string(200'000, 't'), "crdt"}}) == errc::limit_exceeded));
-}
-
-// --- Commits.
-
-namespace {
-
-/// Three voters. Node 1 leads.
-struct commit_lab : exchange_lab {
-    static net::task<> found(raft::group group) {
-        co_await group.bootstrap();
-        co_await group.add_member(2);
-        co_await group.add_member(3);
-    }
-
-    void start() {
-        world.run_for(5s);
-        await(one.site, found(one->group));
-    }
-
-    raft::log_index write() {
-        const result<raft::receipt> done = await(one.site, one->group.propose({std::byte{1}}));
-        BOOST_TEST_REQUIRE(done.is_ok());
-        return done.value.index;
-    }
-
-    double frames_sent(agent_host& host) {
-        return replication::testing::scrape(host->self)
-            .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "rpc"}});
-    }
-
-    agent_host& one = add_host();
-    agent_host& two = add_host();
-    agent_host& three = add_host();
-};
-
-} // namespace
-
-BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_entry) {
-    commit_lab here;
-    here.start();
-    const raft::log_index next = here.write().next();
-    const auto everywhere =
-        here.spawn(here.two.site, here.two->commits->until_applied(next, consistency_level::all, 10s));
-    const auto locally =
-        here.spawn(here.three.site, here.three->commits->until_applied(next, consistency_level::local, 10s));
-    here.world.run_for(1500ms);
-    BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
-
-    BOOST_TEST_REQUIRE(here.write().value == next.value);
-    here.world.run_for(20ms);
-    BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
-    BOOST_TEST(to_string((*everywhere)->value_or_throw()) == "acknowledged by 1, 2, 3; missing none");
-    BOOST_TEST(((*everywhere)->value.others == 2U && (*locally)->is_ok()));
-}
-
-BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it_returns) {
-    commit_lab here;
-    here.start();
-    here.world.isolate(here.three.site.machine());
-    const raft::log_index index = here.write();
-    const auto patient =
-        here.spawn(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 50s));
-    BOOST_TEST(
-        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::majority, 1s))
-            .is_ok());
-
-    const net::nanoseconds began = here.world.elapsed();
-    const result<acknowledgements> late =
-        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 10s));
-    BOOST_TEST(to_string(late) == "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
-    BOOST_TEST((here.world.elapsed() - began >= 10s && here.world.elapsed() - began < 10100ms));
-
-    here.world.rejoin(here.three.site.machine());
-    BOOST_TEST(here.await(patient).is_ok());
-}
-
-BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
-    commit_lab here;
-    here.three.site.options.raft.directory = "";
-    here.start();
-    const raft::log_index index = here.write();
-    for (agent_host* const host : {&here.one, &here.three}) {
-        commit_exchange& commits = *(*host)->commits;
-        BOOST_TEST(here.await(host->site, commits.until_applied(index, consistency_level::all, 1s)).is_ok());
-        BOOST_TEST(to_string(here.await(
-                       host->site, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
-                   "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
-    commit_lab here;
-    here.three.has_group = false;
-    here.start();
-    const raft::log_index index = here.write();
-    for (agent_host* const host : {&here.one, &here.three}) {
-        BOOST_TEST(to_string(here.await(
-                       host->site, (*host)->commits->until_applied(index, consistency_level::all, 1s))) ==
-                   "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
-    }
-}
-
-BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_entry) {
-    commit_lab here;
-    here.start();
-    const raft::log_index index = here.write();
-    here.world.run_for(1s);
-    BOOST_TEST(here.frames_sent(here.one) == 0);
-
-    const raft::log_index distant(index.value + 1000);
-    for (int writer = 0; writer < 100; ++writer) {
-        here.spawn(here.one.site, here.one->commits->until_applied(distant, consistency_level::all, 5s));
-    }
-    here.world.run_for(1s);
-    BOOST_TEST(here.frames_sent(here.one) == 2);
-    BOOST_TEST(
-        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 20ms))
-            .is_ok());
-
-    here.world.run_for(10s);
-    const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
-    here.write();
-    here.world.run_for(10s);
-    BOOST_TEST(here.frames_sent(here.one) + here.frames_sent(here.two) == sent);
 }
 
 // --- Conflicts.

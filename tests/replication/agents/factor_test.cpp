@@ -23,6 +23,7 @@ namespace phoenix::replication::agents::factor_tests {
 using namespace std::chrono_literals;
 using testing::error_of;
 using testing::says;
+using testing::update_result;
 using ids = std::vector<node_id>;
 
 constexpr policy on_two = policy::crdt.with_factor(2);
@@ -35,6 +36,9 @@ struct worker {
     field<set<std::string>> tags{on_two};
     field<crdt::resettable_counter> visits{on_two};
     field<crdt::lww_map<std::string, int>> scores{on_two};
+    field<log<std::string>> audit{on_two.with_durability(durability_level::disk)};
+    field<map<std::string, int>> sizes{on_two};
+    field<map<std::string, counter>> votes{on_two};
     field<int> number{on_two};
     field<int> saved{on_two.with_durability(durability_level::disk)};
     field<int> brief{on_two.with_ttl(2s)};
@@ -110,12 +114,12 @@ struct factor_lab : testing::state_lab<worker> {
     }
 
     /// Starts a call, and returns the place of its result.
-    std::optional<result<>>& begin(node_id id, net::task<result<>> call) {
+    std::optional<update_result>& begin(node_id id, net::task<update_result> call) {
         spawn(at(id), std::move(call), &results.emplace_back());
         return results.back();
     }
 
-    /// Updates a field on the node `user`, and calls `meanwhile` while the first delta is on its way to replicas[0].
+    /// Updates a field on the node `user`, and calls `meanwhile` while the first write is on its way to replicas[0].
     /// Returns the number of calls of `change`.
     template <class Field, class Change>
     int update_slowly(Field& target, Change change, const std::function<void()>& meanwhile) {
@@ -136,7 +140,7 @@ struct factor_lab : testing::state_lab<worker> {
         return calls;
     }
 
-    std::deque<std::optional<result<>>> results;
+    std::deque<std::optional<update_result>> results;
     ids replicas;
     ids others;
     node_id user = 0;
@@ -153,8 +157,8 @@ BOOST_FIXTURE_TEST_CASE(field_factor_is_ignored, factor_lab) {
     apply(1, on(1).everywhere.set(1, all));
     BOOST_TEST(copies() == 205U);
     BOOST_TEST((on(1).everywhere.replicas() == ids{1, 2, 3, 4, 5} && on(2).tags.replicas() == replicas));
-    const agent_page page = value_of(user, node(user).agents().list<worker>("", "10", 3));
-    BOOST_TEST(page.ids == (std::vector<std::string>{"11", "12", "13"}));
+    const key_page page = value_of(user, node(user).agents().list<worker>("", "10", 3));
+    BOOST_TEST(page.keys == (std::vector<std::string>{"11", "12", "13"}));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_that_is_no_replica_writes_under_the_identity_of_one, factor_lab) {
@@ -194,18 +198,109 @@ BOOST_FIXTURE_TEST_CASE(all_increments_of_a_hot_counter_succeed_on_all_nodes, fa
     BOOST_TEST(value_of(user, on(user).hits.read(total, all)) == done);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_borrower_that_stalls_holds_up_nobody_and_uses_no_dot_twice, factor_lab) {
+BOOST_FIXTURE_TEST_CASE(a_caller_that_stalls_holds_up_nobody, factor_lab) {
     apply(user, on(user).tags.update(adding("ann")));
     testing::cut(node(others[1]), replicas[1]);
     const auto overtake = [&] {
         apply(others[1], on(others[1]).tags.update(adding("cem"), 500ms));
     };
-    BOOST_TEST(update_slowly(on(user).tags, adding("bob"), overtake) == 2);
+    BOOST_TEST(update_slowly(on(user).tags, adding("bob"), overtake) == 1);
     const auto write_elsewhere = [&] {
         apply(replicas[1], on(replicas[1]).tags.update(adding("eva"), all));
     };
     BOOST_TEST(update_slowly(on(user).tags, adding("dan"), write_elsewhere) == 1);
     BOOST_TEST(value_of(user, on(user).tags.read(all)).size() == 5U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_function_that_reads_is_repeated_if_the_replica_has_changed_the_field, factor_lab) {
+    const auto grow = [](auto sizes) {
+        sizes.update("tea", add_one);
+    };
+    apply(user, on(user).sizes.update(grow));
+    apply(user, on(user).number.update(add_one));
+    const auto overtake = [&] {
+        apply(replicas[0], on(replicas[0]).number.update(add_one));
+    };
+    BOOST_TEST(update_slowly(on(user).number, add_one, overtake) == 2);
+    BOOST_TEST(value_of(user, on(user).number.read()) == 3);
+
+    for (const node_id id : others) {
+        testing::cut(node(id), replicas[1]);
+    }
+    world.run_for(10ms);
+    for (const node_id id : others) {
+        begin(id, on(id).sizes.update(grow));
+        begin(id, on(id).sizes.update(grow));
+    }
+    world.run_for(1s);
+    BOOST_TEST(*value_of(user, on(user).sizes.read()).find("tea") == 7);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_replica_applies_the_recorded_operations, factor_lab) {
+    int calls = 0;
+    apply(user, on(user).votes.update([&](auto votes) {
+        ++calls;
+        votes.update("ann", [](auto count) { count.increment(3); });
+        votes.update("bob", increment);
+        votes.remove("bob");
+    }));
+    apply(user, on(user).sizes.update([&](auto sizes) { sizes.put("tea", ++calls); }));
+    apply(user, on(user).hits.update(crdt::counter_operations::increment{5}));
+    apply(user, on(user).hits.update([&](auto count) {
+        count.reset();
+        count.increment(++calls);
+    }));
+    const snapshot<worker> seen = value_of(others[1], on(others[1]).snapshot(all));
+    BOOST_TEST((seen[&worker::votes].size() == 1U && seen[&worker::votes].find("ann")->value() == 3));
+    BOOST_TEST(*seen[&worker::sizes].find("tea") == 2);
+    BOOST_TEST(seen[&worker::hits].value() == 3);
+}
+
+BOOST_FIXTURE_TEST_CASE(an_append_costs_the_same_however_long_the_log_is, factor_lab) {
+    const auto bytes_of_appends = [&](std::size_t count) {
+        const auto before = world.counted().bytes;
+        for (const node_id id : others) {
+            apply(id, on(id).audit.update([&](auto entries) {
+                for (std::size_t left = count; left > 0; --left) {
+                    entries.append(std::to_string(machine(id).here().random()));
+                }
+            }));
+        }
+        world.run_for(2ms);
+        return world.counted().bytes - before;
+    };
+    const auto at_first = bytes_of_appends(1);
+    bytes_of_appends(1000);
+    world.run_for(1s);
+    BOOST_TEST(bytes_of_appends(1) < 2 * at_first);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_handle_reads_no_older_value_after_its_replica_has_changed, factor_lab) {
+    const node_id ahead = replicas[0];
+    const node_id behind = replicas[1];
+    apply(ahead, on(ahead).number.set(1, all));
+    apply(ahead, on(ahead).hits.update(increment, all));
+    testing::cut(node(ahead), behind);
+    testing::cut(node(user), behind);
+    world.run_for(10ms);
+    apply(ahead, on(ahead).number.set(2));
+    agent<worker>& reader = on(user);
+    BOOST_TEST(value_of(user, reader.number.read()) == 2);
+    BOOST_TEST(value_of(user, reader.hits.read(total)) == 1);
+    world.isolate(machine(ahead));
+    testing::heal(node(user), behind);
+    world.run_for(1min);
+
+    BOOST_TEST(value_of(user, on(user).number.read()) == 1, "a new handle has read nothing");
+    BOOST_TEST(value_of(user, reader.hits.read(total)) == 1, "this field has lost nothing");
+    for (int call = 0; call < 2; ++call) {
+        BOOST_TEST(says(text_of(user, reader.number.read(300ms)), {"rejected", "this handle has read"}));
+    }
+    BOOST_TEST((await(user, reader.snapshot(300ms)).error == errc::unavailable));
+    world.rejoin(machine(ahead));
+    testing::heal(node(ahead), behind);
+    propagate();
+    BOOST_TEST(value_of(user, reader.number.read()) == 2);
 }
 
 /// replicas[1] collects its tombstones long before replicas[0] does.
@@ -264,22 +359,21 @@ BOOST_FIXTURE_TEST_CASE(a_field_that_is_removed_during_the_call_gets_no_deadline
     BOOST_TEST(value_of(user, on(user).number.read()) == 2);
 }
 
-BOOST_FIXTURE_TEST_CASE(updates_that_wait_for_a_borrower_keep_their_order, factor_lab) {
+BOOST_FIXTURE_TEST_CASE(a_replica_never_waits_for_a_node_that_is_paused, factor_lab) {
     testing::cut(node(user), replicas[1]);
-    load borrower;
-    machine(user).here().spawn(borrower.run(&on(user).hits, 100us));
+    load caller;
+    machine(user).here().spawn(caller.run(&on(user).hits, 100us));
     field<counter>& hits = on(replicas[0]).hits;
-    std::vector<int> order;
-    for (int number = 0; number < 100; ++number) {
-        begin(replicas[0], hits.update([&order, number](auto count) {
-            count.increment();
-            order.push_back(number);
-        }));
-        world.run_for(100us);
+    for (int round = 0; round < 50; ++round) {
+        world.run_for(round % 5 == 0 ? 21ms : 137us);
+        if (round % 5 == 2) {
+            world.pause(machine(user), 20ms);
+        }
+        const net::nanoseconds began = world.elapsed();
+        apply(replicas[0], hits.update(increment));
+        BOOST_TEST_REQUIRE((world.elapsed() - began < 100us));
     }
-    stop(borrower);
-    world.run_for(100ms);
-    BOOST_TEST((order.size() == 100U && std::ranges::is_sorted(order)));
+    stop(caller);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_subscriber_misses_no_change_if_its_reads_use_a_lagging_replica, factor_lab) {
@@ -358,7 +452,7 @@ BOOST_FIXTURE_TEST_CASE(a_deletion_on_a_node_that_is_no_replica_frees_the_agent,
     apply(user, on(user).remove());
     world.run_for(12s);
     BOOST_TEST(copies() == 0U);
-    BOOST_TEST(value_of(user, node(user).agents().list<worker>()).ids.empty());
+    BOOST_TEST(value_of(user, node(user).agents().list<worker>()).keys.empty());
 
     // The open handles still remember cells that the replicas have freed.
     apply(user, on(user).hits.update(increment, all));
@@ -419,28 +513,17 @@ BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has
     testing::cut(node(first), second);
     testing::cut(node(user), second);
     world.run_for(10ms);
-    apply(user, on(user).hits.update(increment));
+    causal_token token;
+    const call_options session(consistency_level::local, 1s, &token);
+    apply(user, on(user).hits.update(increment, session));
     world.isolate(machine(first));
     testing::heal(node(user), second);
     world.run_for(1min);
-    apply(user, on(user).hits.update(increment));
-    // The second call stands for another client of the same agent.
-    for (int call = 0; call < 2; ++call) {
-        const causal_token token = on(user).token();
-        BOOST_TEST((await(second, on(second).reach(token, 100ms)).error == net::errc::timed_out));
+    for (const node_id id : {user, second}) {
+        BOOST_TEST((await(id, on(id).hits.read(session)).error == net::errc::timed_out));
+        BOOST_TEST((await(id, on(id).hits.update(increment, session)).outcome == outcome::rejected));
     }
     apply(user, on(user).hits.update(increment));
-    apply(second, on(second).reach(on(user).token(), 100ms));
-}
-
-BOOST_AUTO_TEST_CASE(a_token_is_refused_if_the_shard_has_left_before_an_update_was_named) {
-    factor_lab lab(false);
-    const node_id leaver = lab.replicas[0];
-    agent<worker>& state = lab.on(leaver);
-    lab.apply(leaver, state.number.set(1));
-    BOOST_TEST(lab.await(leaver, lab.node(leaver).admin().members()->leave()).is_ok());
-    BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"worker.number/7", "right after"}));
-    BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"right after"}));
 }
 
 BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
@@ -453,10 +536,8 @@ BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_m
     }
     BOOST_TEST(lab.value_of(user, lab.on(user).number.expire_after(4s)));
     const net::nanoseconds deadline = lab.world.elapsed() + 4s;
-    // Otherwise, the first token could also name a batch that arrives after the write.
-    lab.world.run_for(50ms);
-    lab.apply(leaver, lab.on(leaver).number.set(2, all));
-    const causal_token written = lab.on(leaver).token();
+    causal_token written;
+    lab.apply(leaver, lab.on(leaver).number.set(2, call_options(all, 1s, &written)));
 
     std::optional<result<std::uint64_t>> left;
     lab.spawn(lab.at(leaver), lab.node(leaver).admin().members()->leave(), &left);
@@ -467,13 +548,11 @@ BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_m
     while (present.back() != "7") {
         lab.apply(user, lab.open<worker>(user, present.back()).remove(all));
         present.pop_back();
-        BOOST_TEST(lab.value_of(user, lab.node(user).agents().list<worker>()).ids == present);
+        BOOST_TEST(lab.value_of(user, lab.node(user).agents().list<worker>()).keys == present);
     }
     lab.await([&] { return left.has_value(); });
-    causal_token later = lab.on(leaver).token();
-    const std::string text = later.to_string();
-    later.merge(written);
-    BOOST_TEST(later.to_string() == text);
+    const call_options session(consistency_level::local, 1s, &written);
+    BOOST_TEST(lab.value_of(user, lab.on(user).number.read(session)) == 2);
     lab.world.kill(lab.machine(leaver));
 
     lab.world.run_for(deadline - lab.world.elapsed() - 100ms);

@@ -163,15 +163,27 @@ struct conflict_lab : state_lab<contested> {
 
     [[nodiscard]] agent<contested>& on(node_id id) { return (*this)[id]; }
 
+    /// Unlike set(), this also works if the field's strategy merges changes.
+    template <class T>
+    [[nodiscard]] static net::task<testing::update_result>
+    assign(field<T>& target, const std::type_identity_t<T>& next, const call_options& options = {}) {
+        const auto change = [next](T& value) {
+            value = next;
+        };
+        return detail::field_access::bound_slot(target)->definition().values.is_merged
+                   ? target.update(change, options)
+                   : target.set(next, options);
+    }
+
     /// Node 2 writes later than node 1. Returns the value that all nodes read afterwards.
     template <class T>
     T race(field<T> contested::* member, const std::type_identity_t<T>& one,
            const std::type_identity_t<T>& two) {
         propagate();
         world.isolate(machine(1));
-        apply(1, (on(1).*member).set(one));
+        apply(1, assign(on(1).*member, one));
         world.run_for(500ms);
-        apply(2, (on(2).*member).set(two));
+        apply(2, assign(on(2).*member, two));
         world.rejoin(machine(1));
         world.run_for(10s);
         const T found = value_of(1, (on(1).*member).read());
@@ -226,7 +238,7 @@ BOOST_AUTO_TEST_CASE(audit_log) {
     apply(1, on(1).audit.update(append("started")));
     apply(1, on(1).audit.update(append("paid")));
     restart(at(1), net::sim::ending::lost_power);
-    BOOST_TEST(value_of(1, on(1).audit.read(entries, consistency_level::local, 20s)) ==
+    BOOST_TEST(value_of(1, on(1).audit.read(entries, call_options(consistency_level::local, 20s))) ==
                (texts{"started", "paid"}));
 }
 
@@ -398,9 +410,9 @@ BOOST_AUTO_TEST_CASE(first_writer_wins) {
 }
 
 BOOST_AUTO_TEST_CASE(vector_clock) {
-    apply(1, on(1).causal.set(10));
+    apply(1, assign(on(1).causal, 10));
     propagate();
-    apply(2, on(2).causal.set(5));
+    apply(2, assign(on(2).causal, 5));
     BOOST_TEST((race(&contested::causal, 6, 7) == conflict::value(8)));
 }
 
@@ -412,24 +424,33 @@ BOOST_AUTO_TEST_CASE(semantic) {
         }
         return conflict::value(all);
     };
-    apply(3, on(3).merged.set(of("ab")));
+    apply(3, assign(on(3).merged, of("ab")));
     BOOST_TEST((race(&contested::merged, of("a"), of("abc")) == of("ac")));
     // The next race begins at the combined value, which no node has written.
     BOOST_TEST((race(&contested::merged, of("a"), of("abc")) == of("ab")));
 }
 
 BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides) {
-    apply(2, on(2).merged.set(100));
+    apply(2, assign(on(2).merged, 100));
     propagate();
     world.isolate(machine(1));
     for (int count = 101; count <= 106; ++count) {
         const node_id id = 2 + count % 2;
-        apply(1, on(1).merged.set(count));
-        apply(id, on(id).merged.set(count, consistency_level::majority));
+        apply(1, assign(on(1).merged, count));
+        apply(id, assign(on(id).merged, count, consistency_level::majority));
     }
     world.rejoin(machine(1));
     world.run_for(10s);
     BOOST_TEST((value_of(3, on(3).merged.read()) == conflict::value(112)));
+}
+
+BOOST_AUTO_TEST_CASE(a_call_whose_meaning_would_be_guessed_is_refused) {
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(says(text_of(id, on(id).merged.set(42)), {"rejected", "would add up", "update()"}));
+    }
+    const conflict::value visits(conflict::value::map{{"visits", 1}});
+    BOOST_TEST(says(text_of(1, assign(on(1).merged, visits)), {"rejected", "visits", "counter_merge()"}));
+    BOOST_TEST(!value_of(1, on(1).merged.find(consistency_level::all)));
 }
 
 BOOST_AUTO_TEST_CASE(manual) {
@@ -498,7 +519,7 @@ BOOST_AUTO_TEST_CASE(the_initial_value_is_the_ancestor_only_if_both_sides_saw_th
 
 BOOST_AUTO_TEST_CASE(the_clock_of_a_write_does_not_grow_with_restarts) {
     for (int run = 0; run < 40; ++run) {
-        apply(1, on(1).bid.set(run, consistency_level::all, 60s));
+        apply(1, on(1).bid.set(run, call_options(consistency_level::all, 60s)));
         restart(at(1), net::sim::ending::lost_power);
     }
     race(&contested::bid, 41, 42);
@@ -556,7 +577,7 @@ BOOST_AUTO_TEST_CASE(an_open_conflict_raises_an_event_and_a_metric_at_all_replic
 BOOST_AUTO_TEST_CASE(a_merged_count_that_overflows_is_a_conflict) {
     const std::int64_t large = std::int64_t(3) << 61;
     race(&contested::merged, large, large);
-    BOOST_TEST(says(text_of(3, on(3).merged.set(1)), {"rejected", "within 64 bits"}));
+    BOOST_TEST(says(text_of(3, assign(on(3).merged, 1)), {"rejected", "within 64 bits"}));
     BOOST_TEST(await(3, node(3).agents().conflicts()).size() == 1U);
     apply(3, on(3).merged.resolve(value_of(3, on(3).merged.conflict()).value(), 1));
     BOOST_TEST((race(&contested::merged, 2, 3) == conflict::value(4)));
@@ -580,7 +601,7 @@ BOOST_AUTO_TEST_CASE(validators_judge_the_writes_in_all_tiers) {
 
 BOOST_AUTO_TEST_CASE(metrics_conflict) {
     using count = conflict::metric_counter;
-    apply(3, on(3).requests.set(count{10}));
+    apply(3, assign(on(3).requests, count{10}));
     BOOST_TEST((race(&contested::requests, count{13}, count{14}) == conflict::metric(count{17})));
 }
 
@@ -608,12 +629,12 @@ BOOST_AUTO_TEST_CASE(resource_conflict) {
     const conflict::claims granted = race(&contested::cores, {{{"web", 6}}}, {{{"batch", 3}}});
     BOOST_TEST((granted == conflict::claims{{{"web", 4}, {"batch", 2}}}));
     const conflict::claims greedy{{{"web", 104}}};
-    BOOST_TEST(says(text_of(1, on(1).cores.set(greedy)), {"rejected", "at most 6 units"}));
+    BOOST_TEST(says(text_of(1, assign(on(1).cores, greedy)), {"rejected", "at most 6 units"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_standing_claim_is_not_doubled) {
     const conflict::claims standing{{{"db", 2}}};
-    apply(3, on(3).cores.set(standing));
+    apply(3, assign(on(3).cores, standing));
     BOOST_TEST(to_string(race(&contested::cores, {{{"db", 2}, {"web", 1}}}, {{{"db", 2}, {"batch", 1}}})) ==
                "batch 1, db 2, web 1");
 }
@@ -625,11 +646,11 @@ BOOST_FIXTURE_TEST_SUITE(calls, worker_lab)
 BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
     world.isolate(machine(3));
     apply(1, on(1).name.set("ann", consistency_level::majority));
-    BOOST_TEST(
-        says(text_of(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(text_of(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)),
+    BOOST_TEST(says(text_of(1, on(1).name.set("bob", call_options(consistency_level::all, 1s))),
                     {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(text_of(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)),
+    BOOST_TEST(says(text_of(1, on(1).sequence.set(1, consistency_level::all)),
+                    {"rejected", "a majority of the voters"}));
+    BOOST_TEST(says(text_of(3, on(3).payment.set("x", call_options(consistency_level::nodes(1), 1s))),
                     {"unconfirmed", "2 disks"}));
     BOOST_TEST(says(error_of([&] { value_of(3, on(3).name.read(consistency_level::majority)); }),
                     {"level not met"}));
@@ -637,7 +658,7 @@ BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
                     {"rejected", "no consistency levels"}));
     BOOST_TEST(value_of(1, on(1).scratch.read()) == 0);
     world.rejoin(machine(3));
-    apply(1, on(1).sequence.set(2, consistency_level::all.durable(), 20s));
+    apply(1, on(1).sequence.set(2, consistency_level::majority.durable()));
 }
 
 net::task<> count_for_a_second(field<int>* number, int* done) {

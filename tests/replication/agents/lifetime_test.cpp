@@ -31,7 +31,7 @@ struct session {
     field<counter> own_hits{policy::local};
     field<counter> hits;
     field<counter> agreed_hits{policy::consensus};
-    field<crdt::pn_counter> total;
+    field<counter> total;
     field<crdt::pn_counter> agreed_total{policy::consensus};
 };
 
@@ -45,12 +45,12 @@ constexpr auto increment = [](auto count) {
 
 net::task<texts> european_ids(node* self, std::size_t limit) {
     texts ids;
-    agent_page page;
+    key_page page;
     do {
         const auto listed = co_await self->agents().list<session>("eu/", page.next, limit);
         page = listed.value_or_throw();
-        ids.insert(ids.end(), page.ids.begin(), page.ids.end());
-    } while (!page.next.empty());
+        ids.insert(ids.end(), page.keys.begin(), page.keys.end());
+    } while (page.next);
     co_return ids;
 }
 
@@ -69,7 +69,7 @@ struct session_lab : testing::state_lab<session> {
     }
 
     [[nodiscard]] texts ids_on(node_id id, std::string_view prefix = {}) {
-        return value_of(id, node(id).agents().list<session>(prefix)).ids;
+        return value_of(id, node(id).agents().list<session>(prefix)).keys;
     }
 
     [[nodiscard]] std::string metrics_of(node_id id) {
@@ -78,11 +78,11 @@ struct session_lab : testing::state_lab<session> {
         return telemetry::to_string(all);
     }
 
-    void expect_nothing_left(std::size_t cells = 0) {
+    void expect_nothing_left() {
         world.run_for(15s);
         for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(ids_on(id).empty());
-            BOOST_TEST(cells_on(id) == cells);
+            BOOST_TEST(cells_on(id) == 0U);
             BOOST_TEST(says(metrics_of(id), {"in_group 0", "kept_bytes 0"}));
         }
     }
@@ -157,17 +157,18 @@ BOOST_AUTO_TEST_CASE(agents_of_all_tiers_are_listed_once_and_in_pages) {
         apply(1, (on(1, "us/1").*member).set(1));
     }
     BOOST_TEST(await(1, european_ids(&node(1), 4)) == all, boost::test_tools::per_element());
-    BOOST_TEST(value_of(3, node(3).agents().list<session>("", "eu/11", 2)).ids == (texts{"eu/12", "eu/13"}));
+    BOOST_TEST(value_of(3, node(3).agents().list<session>("", "eu/11", 2)).keys == (texts{"eu/12", "eu/13"}));
     // Four agents have only a local field.
-    BOOST_TEST(value_of(2, node(2).agents().list<session>("", "", 99, consistency_level::all)).ids.size() ==
+    BOOST_TEST(value_of(2, node(2).agents().list<session>("", "", 99, consistency_level::all)).keys.size() ==
                17U);
     BOOST_TEST(
         says(error_of([&] { (void)await(1, node(1).agents().list<session>("", "", 0)); }), {"limit from 1"}));
     world.isolate(machine(2));
-    BOOST_TEST(value_of(2, node(2).agents().list<session>("us", "", 9, consistency_level::local)).ids ==
+    BOOST_TEST(value_of(2, node(2).agents().list<session>("us", "", 9, consistency_level::local)).keys ==
                texts{"us/1"});
-    BOOST_TEST((await(2, node(2).agents().list<session>("", "", 1, consistency_level::majority, 1s)).error ==
-                errc::level_not_met));
+    BOOST_TEST(
+        (await(2, node(2).agents().list<session>("", "", 1, call_options(consistency_level::majority, 1s)))
+             .error == errc::level_not_met));
 }
 
 BOOST_AUTO_TEST_CASE(a_listing_by_prefix_continues_in_the_field_where_a_step_has_ended) {
@@ -225,36 +226,14 @@ BOOST_AUTO_TEST_CASE(only_updates_that_a_deletion_has_not_seen_survive_it) {
     apply(away, on(away).hits.update(increment));
     apply(1, on(1).remove());
     world.run_for(20s);
-    BOOST_TEST(
-        says(text_of(away, on(away, "8").remove(consistency_level::local, 1s)), {"unknown: only some"}));
+    BOOST_TEST(says(text_of(away, on(away, "8").remove(call_options(consistency_level::local, 1s))),
+                    {"unknown: only some"}));
     world.rejoin(machine(away));
     world.run_for(10s);
     const snapshot<session> seen = value_of(away, on(away).snapshot());
     BOOST_TEST(seen[&session::hits].value() == 1);
     BOOST_TEST(seen[&session::shared] + seen[&session::agreed] == 0);
     BOOST_TEST(ids_on(1) == texts{"7"});
-}
-
-BOOST_AUTO_TEST_CASE(a_type_without_removal_loses_the_updates_that_a_deletion_has_not_seen) {
-    testing::event_log events;
-    const subscription watching = on(2).total.on_change(events.recorder());
-    apply(3, on(3).total.update([](auto total) { total.increment(5); }, consistency_level::all));
-    BOOST_TEST((await(1, on(1).total.expire_after(1s)).error == errc::unsupported_type));
-    world.isolate(machine(3));
-    apply(3, on(3).total.update(increment));
-    apply(1, on(1).total.remove());
-    // The other nodes must not bring back the old count, however long after the removal they return.
-    world.run_for(20s);
-    BOOST_TEST(ids_on(2).empty());
-    apply(2, on(2).total.update(increment));
-    world.rejoin(machine(3));
-    world.run_for(10s);
-    apply(3, on(3).total.update(increment, consistency_level::all));
-    propagate();
-    BOOST_TEST(events.take() == "added 0>5; removed 5>0; added 0>1; changed 1>2");
-    for (const node_id id : {1, 2, 3}) {
-        BOOST_TEST(value_of(id, on(id).total.read()).value() == 2);
-    }
 }
 
 BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_nothing_back) {
@@ -270,29 +249,29 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
             restart(at(id), net::sim::ending::lost_power);
             await([&] { return at(id).is_running() && !at(id)->is_loading(); });
         } else if (action < 6) {
-            apply(id, hits.update(increment, consistency_level::all.durable(), 20s));
-            apply(id, on(id).total.update(increment, consistency_level::all.durable(), 20s));
+            const consistency_level level = which == 0 ? consistency_level::all : consistency_level::majority;
+            apply(id, hits.update(increment, call_options(level.durable(), 20s)));
+            apply(id, on(id).total.update(increment, call_options(consistency_level::all.durable(), 20s)));
             ++expected[which];
         } else {
             BOOST_TEST_REQUIRE(await(id, node(id).agents().group().catch_up()).is_ok());
             BOOST_TEST_REQUIRE(value_of(id, hits.read(consistency_level::all)).value() == expected[which]);
             BOOST_TEST_REQUIRE(value_of(id, on(id).total.read(consistency_level::all)).value() ==
                                expected[0] + expected[1]);
-            apply(id, on(id).remove(consistency_level::all.durable(), 20s));
+            apply(id, on(id).remove(call_options(consistency_level::all.durable(), 20s)));
             expected = {};
         }
         world.run_for(random() % 8 == 0 ? 2000ms : 0ms);
     }
     propagate();
     apply(1, on(1).remove());
-    // Only the generation of `total` stays.
-    expect_nothing_left(1);
+    expect_nothing_left();
 }
 
 BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_nodes) {
     agent_description last = described();
     BOOST_TEST((last.version.empty() && !last.last_modified));
-    const auto expect_change = [&](node_id id, net::task<result<>> update) {
+    const auto expect_change = [&](node_id id, net::task<testing::update_result> update) {
         world.run_for(100ms);
         const std::uint64_t began = node(id).cluster_time();
         apply(id, std::move(update));
@@ -304,8 +283,6 @@ BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_node
     expect_change(1, on(1).hits.update(increment));
     expect_change(2, on(2).agreed.set(1));
     expect_change(3, on(3).saved.set(1));
-    expect_change(1, on(1).saved.remove());
-    expect_change(1, on(1).agreed.remove());
 
     apply(1, on(1).draft.set(1));
     world.run_for(10s);
@@ -320,14 +297,6 @@ BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_node
     BOOST_TEST(last.version.happens_before(described().version));
     apply(1, on(1).remove());
     BOOST_TEST(described().version.empty());
-
-    // Only a consensus field is left to keep the times of the removed ones.
-    last = described();
-    expect_change(1, on(1).agreed.set(1));
-    expect_change(2, on(2).agreed_hits.update(increment));
-    expect_change(3, on(3).shared.set(1));
-    expect_change(1, on(1).shared.remove());
-    expect_change(1, on(1).agreed_hits.remove());
 }
 
 BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
@@ -353,12 +322,13 @@ BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
 
 BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {
     world.isolate(machine(2));
-    apply(1, on(1).shared.set(1));
-    const causal_token token = on(1).token();
-    BOOST_TEST(!await(2, on(2).reach(token, 100ms)));
+    causal_token token;
+    const consistency_level local = consistency_level::local;
+    apply(1, on(1).shared.set(1, call_options(local, 1s, &token)));
+    BOOST_TEST(!await(2, on(2).shared.read(call_options(local, 100ms, &token))));
+    BOOST_TEST((await(1, on(1).draft.read(call_options(local, 1s, &token))).error == errc::invalid_options));
     world.rejoin(machine(2));
-    apply(2, on(2).reach(token, 10s));
-    BOOST_TEST(value_of(2, on(2).shared.read()) == 1);
+    BOOST_TEST(value_of(2, on(2).shared.read(call_options(local, 10s, &token))) == 1);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
@@ -383,8 +353,9 @@ struct specified {
     field<crdt::or_set<std::string>> sets;
 };
 
-BOOST_FIXTURE_TEST_CASE(any_node_deletes_an_agent_with_the_default_types_of_the_specification,
-                        four_node_lab<specified>) {
+BOOST_FIXTURE_TEST_CASE(
+    any_node_updates_the_default_types_of_the_specification_but_removes_only_removable_ones,
+    four_node_lab<specified>) {
     constexpr consistency_level all = consistency_level::all;
     const auto add = [](auto names) {
         names.add("ann");
@@ -392,48 +363,23 @@ BOOST_FIXTURE_TEST_CASE(any_node_deletes_an_agent_with_the_default_types_of_the_
     for (node_id id = 1; id <= 4; ++id) {
         BOOST_TEST_INFO_SCOPE("node " << id);
         agent<specified>& state = (*this)[id];
+        const int count = static_cast<int>(id);
         apply(id, state.counters.update(increment, all));
         apply(id, state.flags.update(add, all));
-        apply(id, state.registers.update([](auto one, crdt::timestamp now) { one.set(1, now); }, all));
-        apply(id, state.maps.update([](auto map, crdt::timestamp now) { map.put("ann", 1, now); }, all));
+        apply(id, state.registers.update([&](auto one, crdt::timestamp now) { one.set(count, now); }, all));
+        apply(id, state.maps.update([&](auto map, crdt::timestamp now) { map.put("ann", count, now); }, all));
         apply(id, state.sets.update(add, all));
-        BOOST_TEST(value_of(id, state.counters.read()).value() == 1);
-        BOOST_TEST(value_of(id, state.flags.read()).contains("ann"));
-        apply(id, state.flags.update([](auto names) { names.remove("ann"); }, all));
-        apply(id, state.remove(all.durable()));
 
-        const node_id other(id % 4 + 1);
-        restart(at(other), net::sim::ending::lost_power);
-        // Every other pause outlasts a collection.
-        world.run_for(id % 2 == 0 ? 15s : 2s);
-        BOOST_TEST(value_of(other, node(other).agents().list<specified>()).ids.empty());
-        BOOST_TEST(!value_of(other, (*this)[other].describe()).last_modified);
+        BOOST_TEST((await(id, state.counters.expire_after(1s)).error == errc::unsupported_type));
+        BOOST_TEST(says(text_of(id, state.counters.remove()), {"rejected", "removable type"}));
+        BOOST_TEST(says(text_of(id, state.remove()), {"rejected", "worker.counters/7"}));
+        const snapshot<specified> seen = value_of(id, state.snapshot());
+        BOOST_TEST(seen[&specified::counters].value() == count);
+        BOOST_TEST(*seen[&specified::maps].find("ann") == count);
+        BOOST_TEST((seen[&specified::flags].contains("ann") && seen[&specified::sets].contains("ann")));
+        apply(id, state.sets.remove(all));
+        BOOST_TEST(value_of(id, state.sets.read()).empty());
     }
-}
-
-BOOST_AUTO_TEST_CASE(a_large_state_that_is_sent_in_slices_replaces_the_removed_one) {
-    testing::state_lab<specified> lab;
-    for (const node_id id : {1, 2, 3}) {
-        lab.at(id).options.tuning.delta.buffer_batches_max = 2;
-    }
-    const auto fill = [](const char* prefix) {
-        return [prefix](auto names) {
-            for (std::size_t number = 0; number <= crdt::unsliced_entries_max; ++number) {
-                names.add(prefix + std::to_string(number));
-            }
-        };
-    };
-    lab.apply(1, lab[1].flags.update(fill("old"), consistency_level::all.durable()));
-    lab.world.kill(lab.machine(3));
-    lab.apply(1, lab[1].flags.remove(consistency_level::majority));
-    for (int batch = 0; batch < 4; ++batch) {
-        lab.apply(1, batch == 0 ? lab[1].flags.update(fill("new"), consistency_level::majority)
-                                : lab[1].counters.update(increment, consistency_level::majority));
-    }
-    lab.world.start(lab.machine(3));
-    lab.propagate();
-    const auto flags = lab.value_of(3, lab[3].flags.read());
-    BOOST_TEST((flags.size() == crdt::unsliced_entries_max + 1 && !flags.contains("old0")));
 }
 
 struct claims {

@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_release_that_would_merge_other_parts_of_a_value_is_refuse
         };
     };
     release_lab lab(with_strategy(conflict::map_merge()), true, 1);
-    lab.apply(1, lab.open<one_page>(1).page.set(100, 20s));
+    lab.apply(1, lab.open<one_page>(1).page.update([](conflict::value& page) { page = 100; }, 20s));
     for (const auto& other : {conflict::last_writer<conflict::value>(),
                               conflict::map_merge({.by_key = {{"visits", conflict::counter_merge()}}})}) {
         BOOST_TEST(says(lab.refusal_of(1, with_strategy(other)), {"worker.page", "new name"}));

@@ -289,7 +289,8 @@ BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
     }
     for (auto* const each : {&latest.audit, &latest.minutes}) {
         auto& audit = *each;
-        lab.apply(3, audit.update([](auto all) { all.append({100}); }, consistency_level::all));
+        lab.apply(3, audit.update([](auto all) { all.append({100}); }, consistency_level::majority));
+        lab.propagate();
         BOOST_TEST(says(lab.text_of(3, audit.update([](auto all) { all.append({20}); })),
                         {"rejected", "finalize_upgrade"}));
         BOOST_TEST(lab.value_of(1, (each == &latest.audit ? old.audit : old.minutes).read()).size() == 1U);

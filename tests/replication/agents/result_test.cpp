@@ -67,20 +67,20 @@ BOOST_FIXTURE_TEST_CASE(a_write_that_misses_its_level_is_unconfirmed_and_stays, 
     auto hits = node(1).open<crdt::pn_counter>("hits");
     BOOST_TEST(ends(hits.update(count_up, call_options(consistency_level::all, 10ms)), outcome::unconfirmed,
                     errc::level_not_met));
-    BOOST_TEST(
-        ends(fields.shared.set(1, consistency_level::all, 10ms), outcome::unconfirmed, errc::level_not_met));
+    BOOST_TEST(ends(fields.shared.set(1, call_options(consistency_level::all, 10ms)), outcome::unconfirmed,
+                    errc::level_not_met));
     BOOST_TEST(hits.read().value() == 1);
     BOOST_TEST(value_of(1, fields.shared.read()) == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_throw, result_lab) {
     BOOST_TEST(ends(fields.shared.read(1us), outcome::rejected, errc::not_ready));
-    BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::unavailable));
+    BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::not_ready));
     isolate_first();
     BOOST_TEST(ends(node(1).read_barrier(call_options(consistency_level::all, 10ms)), outcome::rejected,
                     errc::level_not_met));
-    BOOST_TEST(
-        ends(fields.shared.read(consistency_level::all, 10ms), outcome::rejected, errc::level_not_met));
+    BOOST_TEST(ends(fields.shared.read(call_options(consistency_level::all, 10ms)), outcome::rejected,
+                    errc::level_not_met));
     BOOST_TEST(ends(fields.agreed.read(10ms), outcome::rejected, errc::unavailable));
 }
 
@@ -91,8 +91,9 @@ BOOST_FIXTURE_TEST_CASE(a_node_outside_the_group_does_not_show_its_fields_as_emp
     machine(2).here().spawn(node(2).agents().group().force_bootstrap());
     apply(2, open<one_of_each>(2).agreed.set(5, 30s));
     BOOST_TEST(ends(fields.snapshot(1s), outcome::rejected, errc::unavailable));
-    BOOST_TEST(ends(fields.describe(consistency_level::local, 1s), outcome::rejected, errc::unavailable));
-    BOOST_TEST(ends(node(1).agents().list<one_of_each>("", "", 9, consistency_level::local, 1s),
+    BOOST_TEST(ends(fields.describe(call_options(consistency_level::local, 1s)), outcome::rejected,
+                    errc::unavailable));
+    BOOST_TEST(ends(node(1).agents().list<one_of_each>("", "", 9, call_options(consistency_level::local, 1s)),
                     outcome::rejected, errc::unavailable));
     world.heal(machine(1), machine(2));
     world.heal(machine(1), machine(3));

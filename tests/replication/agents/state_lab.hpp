@@ -24,6 +24,9 @@
 
 namespace phoenix::replication::testing {
 
+/// The result of a field's update.
+using update_result = result<raft::operation_id>;
+
 /// Checks that a text contains all parts.
 [[nodiscard]] inline boost::test_tools::predicate_result says(const std::string& text,
                                                               const std::vector<std::string>& parts) {
@@ -116,12 +119,14 @@ public:
     }
 
     /// Runs an update, and returns its result as text.
-    [[nodiscard]] std::string text_of(node_id id, net::task<result<>> work) {
+    template <class Value>
+    [[nodiscard]] std::string text_of(node_id id, net::task<result<Value>> work) {
         return to_string(await(id, std::move(work)));
     }
 
     /// Runs an update that must succeed.
-    void apply(node_id id, net::task<result<>> work) {
+    template <class Value>
+    void apply(node_id id, net::task<result<Value>> work) {
         BOOST_TEST_REQUIRE(text_of(id, std::move(work)) == "ok");
     }
 };

@@ -45,13 +45,14 @@ struct crew_lab : testing::state_lab<crew_state> {
         return open<crew_state>(id, name);
     }
 
-    [[nodiscard]] subscription watch(node_id id) {
+    [[nodiscard]] subscription watch(node_id id, const std::string& prefix = "") {
         const auto record = [this](const agent_event& event) {
             const std::array kinds{"added ", "changed ", "removed ", "expired "};
             events += kinds.at(static_cast<std::size_t>(event.kind)) + std::string(event.agent) +
                       (event.has_value ? " +" : " -") + std::string(event.field.substr(7)) + "; ";
         };
-        return node(id).agents().on_change<crew_state>(record, [this] { events += "loaded; "; });
+        return node(id).agents().on_change_prefix<crew_state>(prefix, record,
+                                                              [this] { events += "loaded; "; });
     }
 
     [[nodiscard]] std::string events_after(net::nanoseconds time) {
@@ -83,6 +84,17 @@ BOOST_FIXTURE_TEST_CASE(present_new_changed_removed_and_expired_agents_are_repor
         apply(1, on(1).remove());
         BOOST_TEST(events_after(28s) == "removed 7 -" + field);
         BOOST_TEST(events_after(3s) == "expired 8 -" + field);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_prefix_selects_the_agents_by_their_ids, crew_lab) {
+    const subscription watching = watch(3, "eu/");
+    BOOST_TEST(events_after(1s) == "loaded; ");
+    for (const auto member : {&crew_state::placed, &crew_state::everywhere, &crew_state::agreed}) {
+        apply(1, (on(1, "us/1").*member).set(1));
+        BOOST_TEST(events_after(100ms) == "");
+        apply(1, (on(1, "eu/1").*member).set(1));
+        BOOST_TEST(events_after(100ms).find(" eu/1 +") != std::string::npos);
     }
 }
 
@@ -124,7 +136,9 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_was_cut_off_reports_only_the_differences, cr
     apply(1, on(1, elsewhere[0]).history.remove());
     apply(1, on(1, "gone").minutes.remove());
     for (int entry = 0; entry < 80; ++entry) {
-        apply(1, on(1, "busy").minutes.update(appending(entry)));
+        // The last updates change nothing, so that all changes are in the snapshot.
+        apply(1, entry < 40 ? on(1, "busy").minutes.update(appending(entry))
+                            : on(1, "busy").minutes.update([](auto /*entries*/) {}));
     }
     BOOST_TEST(events_after(15s) == "");
     world.rejoin(machine(3));
@@ -153,7 +167,7 @@ BOOST_FIXTURE_TEST_CASE(a_supervisor_may_throw_or_end_its_subscription_and_reads
         apply(1, on(1, name).agreed.set(1));
     }
     int calls = 0;
-    subscription brief = node(1).agents().on_change<crew_state>([&](const agent_event&) {
+    subscription brief = node(1).agents().on_change_prefix<crew_state>("", [&](const agent_event&) {
         if (++calls == 2) {
             brief.end();
         }
@@ -163,14 +177,13 @@ BOOST_FIXTURE_TEST_CASE(a_supervisor_may_throw_or_end_its_subscription_and_reads
     BOOST_TEST((calls == 2 && at(1).has_said("a faulty supervisor")));
 
     causal_token token;
-    const subscription watching =
-        node(3).agents().on_change<crew_state>([&](const agent_event& event) { token = event.token; });
+    const subscription watching = node(3).agents().on_change_prefix<crew_state>(
+        "", [&](const agent_event& event) { token = event.token; });
     propagate();
     apply(1, on(1).saved.set(4));
     propagate();
     BOOST_TEST((token != causal_token()));
-    apply(3, on(3).reach(token));
-    BOOST_TEST(value_of(3, on(3).saved.read()) == 4);
+    BOOST_TEST(value_of(3, on(3).saved.read(call_options(consistency_level::local, 1s, &token))) == 4);
 }
 
 struct plain_state {
@@ -186,8 +199,8 @@ BOOST_AUTO_TEST_CASE(a_watch_of_ordinary_cells_waits_for_its_node_and_shares_its
     lab.world.start(lab.machine(2));
     std::set<std::string> agents;
     std::size_t loaded = 0;
-    const subscription all = lab.node(2).agents().on_change<plain_state>(
-        [&](const agent_event& event) { agents.emplace(event.agent); }, [&] { loaded = agents.size(); });
+    const subscription all = lab.node(2).agents().on_change_prefix<plain_state>(
+        "", [&](const agent_event& event) { agents.emplace(event.agent); }, [&] { loaded = agents.size(); });
     lab.world.run_for(1s);
     lab.world.unclog(lab.machine(1), lab.machine(2));
     lab.propagate();
@@ -229,15 +242,16 @@ BOOST_AUTO_TEST_CASE(a_watched_agent_takes_little_memory) {
     lab.world.run_for(20s);
     const std::size_t before = net::testing::heap_in_use_bytes();
     std::size_t added = 0;
-    const subscription watching = node.agents().on_change<light_state>(
-        [&](const agent_event& event) { added += event.kind == change_kind::added ? 1 : 0; });
+    const subscription watching = node.agents().on_change_prefix<light_state>(
+        "", [&](const agent_event& event) { added += event.kind == change_kind::added ? 1 : 0; });
     lab.world.run_for(20s);
     BOOST_TEST(added == count);
     const std::size_t after = net::testing::heap_in_use_bytes();
     BOOST_TEST_MESSAGE("bytes for each agent: " << (after - before) / count);
     BOOST_TEST(after <= before + count * 1000);
-    BOOST_TEST(testing::says(testing::error_of([&] { (void)node.agents().on_change<private_state>({}); }),
-                             {"expected a field in the tier"}));
+    BOOST_TEST(
+        testing::says(testing::error_of([&] { (void)node.agents().on_change_prefix<private_state>("", {}); }),
+                      {"expected a field in the tier"}));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cursor_outlasts_the_removal_of_a_log_in_each_tier, crew_lab) {

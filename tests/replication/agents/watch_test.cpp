@@ -148,7 +148,8 @@ BOOST_AUTO_TEST_CASE(a_snapshot_is_reported_as_one_change) {
     }
     lab.world.rejoin(lab.machine(3));
     BOOST_TEST(lab.events_after(15s) == "changed 1>3");
-    BOOST_TEST(brief.take() == "added 0>1; expired 1>0");
+    // As in a kv, a snapshot does not say why a key is gone.
+    BOOST_TEST(brief.take() == "added 0>1; removed 1>0");
     BOOST_TEST(lab.node(3).agents().group().status().counters.snapshots_installed > 0U);
 }
 

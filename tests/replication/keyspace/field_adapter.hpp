@@ -26,22 +26,14 @@ public:
             editor.add(word);
         };
         agents::agent<note> one = open(key);
-        result<> status = co_await reach(&one, token);
-        if (status) {
-            status = co_await one.text.update(change, level, request_timeout);
-            extend(one, token);
-        }
-        co_return status;
+        const call_options options(level, request_timeout, token);
+        co_return co_await one.text.update(change, options);
     }
 
     net::task<result<words>> read(std::string key, consistency_level level, causal_token* token) override {
         agents::agent<note> one = open(key);
-        result<words> found = co_await reach(&one, token);
-        if (found) {
-            found = co_await one.text.read(level, request_timeout);
-            extend(one, token);
-        }
-        co_return found;
+        const call_options options(level, request_timeout, token);
+        co_return co_await one.text.read(options);
     }
 
     net::task<result<>> remove(std::string key) override {
@@ -68,13 +60,7 @@ public:
 
     net::task<result<key_page>> list(std::string prefix, std::optional<std::string> after,
                                      std::size_t limit) override {
-        const std::string cursor = after.value_or("");
-        const auto found = co_await node_.agents().list<note>(prefix, cursor, limit);
-        key_page page{found.value.ids};
-        if (!found.value.next.empty()) {
-            page.next = found.value.next;
-        }
-        co_return result<key_page>(found, page);
+        return node_.agents().list<note>(prefix, std::move(after), limit);
     }
 
     subscription on_change(std::string key, event_handler handler) override {
@@ -109,19 +95,6 @@ public:
 private:
     [[nodiscard]] agents::agent<note> open(const std::string& key) const {
         return node_.open_agent<note>(key);
-    }
-
-    static net::task<result<>> reach(agents::agent<note>* one, const causal_token* token) {
-        if (token == nullptr) {
-            co_return result<>();
-        }
-        co_return co_await one->reach(*token, request_timeout);
-    }
-
-    static void extend(agents::agent<note>& one, causal_token* token) {
-        if (token != nullptr) {
-            token->merge(one.token());
-        }
     }
 
     node& node_;

@@ -314,8 +314,8 @@ BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) 
     BOOST_CHECK_THROW(receive(request), std::system_error);
 
     result<> found;
-    const call_id id = calls.start<codec::commit_reply>(link, {"echo"}, codec::commit_query{}, 1s,
-                                                        [&](const result<>& reply) { found = reply; });
+    const call_id id = calls.start<codec::conflict_reply>(link, {"echo"}, codec::conflict_request{}, 1s,
+                                                          [&](const result<>& reply) { found = reply; });
     BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number + 1, .body = value}), std::system_error);
     const codec::rpc_body garbage(8, std::byte{0xff});
     BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number, .body = garbage}), std::system_error);
@@ -325,19 +325,20 @@ BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) 
 BOOST_AUTO_TEST_CASE(a_call_uses_the_lane_of_its_method_and_the_frame_printer_shows_its_bodies) {
     constexpr link_id link{1};
     for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {
-        const wire_method method{.name = "phoenix.commits", .lane = lane};
+        const wire_method method{.name = "phoenix.conflicts", .lane = lane};
         rpc_protocol calls(1, {});
         calls.link_up({}, link, {.replica = {2, 1}});
         const subscription serving =
-            calls.serve<codec::commit_query>(method, [&](const rpc_call& call, const auto&) {
-                calls.reply(call.id, codec::commit_reply{815});
+            calls.serve<codec::conflict_request>(method, [&](const rpc_call& call, const auto&) {
+                calls.reply(call.id, codec::conflict_reply{.omitted = 815});
             });
-        calls.start<codec::commit_reply>(link, method, codec::commit_query{4711}, 1s, [](const result<>&) {});
+        calls.start<codec::conflict_reply>(link, method, codec::conflict_request{.ticket = 4711}, 1s,
+                                           [](const result<>&) {});
         protocol_output out;
         calls.tick({}, out);
         calls.receive({}, link, out.frames.at(0).frame);
         calls.tick({}, out);
-        const std::array<std::string_view, 2> bodies{"commit_query length=24 index=4711", "applied=815"};
+        const std::array<std::string_view, 2> bodies{"ticket=4711", "omitted=815"};
         for (std::size_t index = 0; index < bodies.size(); ++index) {
             const codec::frame& sent = out.frames.at(index).frame;
             BOOST_TEST((sent.on() == lane));

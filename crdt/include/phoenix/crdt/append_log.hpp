@@ -276,6 +276,8 @@ public:
 
     using value_type = Entry;
     using nested_store = detail::log_store<Entry>;
+    using operations = typename nested_store::operations;
+    using operation = typename nested_store::operation;
 
     /// The result of since().
     struct page {
@@ -324,6 +326,13 @@ public:
         delta.trimmed_ = chains_.seen_by(seen);
         join(delta);
         return delta;
+    }
+
+    /// Ignores the time of an operation, since the order knows no clock.
+    append_log apply(const replica_id& here, const operation& what) {
+        const auto* const added = std::get_if<typename operations::append>(&what);
+        return added != nullptr ? append_slot(here, added->entry)
+                                : trim(std::get<typename operations::trim>(what).kept);
     }
 
     /// Returns the first `limit` entries that a cursor of this log has not seen, wherever they stand. A reader that

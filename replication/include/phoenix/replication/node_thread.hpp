@@ -413,7 +413,7 @@ private:
         const auto ignore = [](const T&) {
             return true;
         };
-        const result<bool> found = co_await field.read(ignore, consistency_level::local, timeout);
+        const result<bool> found = co_await field.read(ignore, timeout);
         found.throw_if_failed();
     }
 

@@ -5,8 +5,6 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "agents/fields/raft_backend.hpp"
-
 #include <algorithm>
 #include <iterator>
 
@@ -21,7 +19,7 @@ constexpr std::size_t steps_per_slot = 16;
 
 } // namespace
 
-net::task<result<agent_page>> agent_search::run() {
+net::task<result<key_page>> agent_search::run() {
     try {
         co_await prepare();
         std::vector<net::task<>> requests;
@@ -40,18 +38,18 @@ net::task<result<agent_page>> agent_search::run() {
         rethrow_if_canceled(e);
         co_return result<>::rejected(e.code(), std::string("listing agents: ") + e.what());
     }
-    agent_page page;
-    page.ids.reserve(ids_.size());
-    while (!ids_.empty() && page.ids.size() < query_.limit) {
-        page.ids.push_back(std::move(ids_.extract(ids_.begin()).value()));
+    key_page page;
+    page.keys.reserve(ids_.size());
+    while (!ids_.empty() && page.keys.size() < query_.limit) {
+        page.keys.push_back(std::move(ids_.extract(ids_.begin()).value()));
         if (is_turn_over()) {
             co_await net::next_turn();
         }
     }
     if (!ids_.empty()) {
-        page.next = page.ids.back();
+        page.next = page.keys.back();
     }
-    co_return result<agent_page>::ok(std::move(page));
+    co_return result<key_page>::ok(std::move(page));
 }
 
 net::task<> agent_search::prepare() {
@@ -121,12 +119,12 @@ net::task<> agent_search::find_in_memory(const field_definition* field) {
             look_at(context_.slots);
             look_at(kept_.entries());
         } else {
-            look_at(context_.agreed.records());
+            look_at(context_.agreed_copy.records());
         }
         if (!key.starts_with(prefix) || is_beyond(field_slot::agent_in(key))) {
             co_return;
         }
-        if (wants(field_slot::agent_in(key)) && (!is_local || open_(key)->has_value())) {
+        if (wants(field_slot::agent_in(key)) && (!is_local || context_.open(key)->has_value())) {
             add(field_slot::agent_in(key));
         }
         from = key + '\0';
@@ -181,9 +179,8 @@ bool agent_search::is_turn_over() noexcept {
 
 net::task<> agent_search::next_turn() {
     co_await net::next_turn();
-    if (needs_group() && !has_copy_of(context_.group)) {
-        const net::monotonic_time deadline = net::later(context_.loop.now(), query_.timeout);
-        co_await until_copy_of_group(&context_, deadline);
+    if (needs_group()) {
+        co_await or_throw(context_.group.catch_up(call_options(consistency_level::local, query_.timeout)));
     }
     if (context_.host.is_loading()) {
         throw_error(errc::not_ready, "this node has begun to load again");

@@ -10,7 +10,6 @@
 #include "agents/fields/field_context.hpp"
 #include "agents/fields/kept_fields.hpp"
 
-#include <functional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -31,12 +30,10 @@ public:
         net::nanoseconds timeout;
     };
 
-    using slot_opener = std::function<std::shared_ptr<field_slot>(std::string_view key)>;
+    agent_search(field_context& context, const kept_fields& kept, query asked) noexcept
+        : context_(context), kept_(kept), query_(std::move(asked)) {}
 
-    agent_search(field_context& context, const kept_fields& kept, slot_opener open, query asked) noexcept
-        : context_(context), kept_(kept), open_(std::move(open)), query_(std::move(asked)) {}
-
-    [[nodiscard]] net::task<result<agent_page>> run();
+    [[nodiscard]] net::task<result<key_page>> run();
 
 private:
     /// Waits until this node's copies meet the level. Throws std::system_error.
@@ -60,7 +57,6 @@ private:
 
     field_context& context_;
     const kept_fields& kept_;
-    const slot_opener open_;
     const query query_;
     /// At most one more than the limit, to show whether another page follows.
     std::set<std::string, std::less<>> ids_;

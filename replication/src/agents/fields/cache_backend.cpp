@@ -4,16 +4,16 @@
 
 namespace phoenix::replication::agents::detail {
 
-tier_backend::pending_update cache_backend::update(field_operation& change, consistency_level /*wanted*/,
-                                                   net::monotonic_time deadline) {
+tier_backend::pending_update cache_backend::update(field_operation& change, const field_call& call) {
     if (change.is_removal()) {
-        return context_.cache.remove(slot_.key(), context_.time_left(deadline));
+        return context_.cache.remove(slot_.key(), context_.time_left(call.deadline));
     }
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     if (!change.is_blind()) {
-        return compare_and_swap(&change, ttl, deadline);
+        return compare_and_swap(&change, ttl, call.deadline);
     }
-    return context_.cache.put(slot_.key(), change.apply_to_cached({}), ttl, context_.time_left(deadline));
+    return context_.cache.put(slot_.key(), change.apply_to_cached({}), ttl,
+                              context_.time_left(call.deadline));
 }
 
 net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net::nanoseconds ttl,
@@ -40,24 +40,23 @@ net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net
 }
 
 net::task<result<bool>> cache_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                    consistency_level /*wanted*/,
-                                                    net::monotonic_time deadline) {
+                                                    field_call call) {
     const net::nanoseconds ttl =
         time ? std::max(*time, std::chrono::microseconds(1)) : std::chrono::microseconds(0);
     for (;;) {
         std::optional<cache_entry> found =
-            co_await context_.cache.get(slot_.key(), context_.time_left(deadline));
+            co_await context_.cache.get(slot_.key(), context_.time_left(call.deadline));
         if (!found && !time) {
             co_return result<bool>::ok(false);
         }
         if (!found) {
             // The owner may merely have failed to answer. Its entry must not outlast the time.
-            result<> removed = co_await context_.cache.remove(slot_.key(), context_.time_left(deadline));
+            result<> removed = co_await context_.cache.remove(slot_.key(), context_.time_left(call.deadline));
             co_return result<bool>(std::move(removed), false);
         }
         result<> stored = co_await context_.cache.put_if(slot_.key(), found->version, std::move(found->value),
-                                                         ttl, context_.time_left(deadline));
-        if (stored.error != errc::conflict || context_.loop.now() >= deadline) {
+                                                         ttl, context_.time_left(call.deadline));
+        if (stored.error != errc::conflict || context_.loop.now() >= call.deadline) {
             co_return result<bool>(std::move(stored), true);
         }
         co_await net::yield();
@@ -76,8 +75,9 @@ std::optional<field_source> cache_backend::try_read() {
     return field_source{{tier::cache, false, found->version}, nullptr, found->value};
 }
 
-net::task<field_source> cache_backend::read(consistency_level /*wanted*/, net::monotonic_time deadline) {
-    std::optional<cache_entry> found = co_await context_.cache.get(slot_.key(), context_.time_left(deadline));
+net::task<field_source> cache_backend::read(field_call call) {
+    std::optional<cache_entry> found =
+        co_await context_.cache.get(slot_.key(), context_.time_left(call.deadline));
     fetched_ = found ? std::move(found->value) : encoded_state();
     co_return field_source{{tier::cache, !found, found ? found->version : 0}, nullptr, fetched_};
 }

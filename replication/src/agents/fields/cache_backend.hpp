@@ -9,16 +9,15 @@ class cache_backend final : public tier_backend {
 public:
     using tier_backend::tier_backend;
 
-    pending_update update(field_operation& change, consistency_level wanted,
-                          net::monotonic_time deadline) override;
+    pending_update update(field_operation& change, const field_call& call) override;
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                         consistency_level wanted, net::monotonic_time deadline) override;
+                                         field_call call) override;
     std::optional<field_source> held() override;
 
     bool has_value() override { return false; }
 
     std::optional<field_source> try_read() override;
-    net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
+    net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
 
 private:

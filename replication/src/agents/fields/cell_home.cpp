@@ -104,21 +104,18 @@ causal_token cell_home::token() const {
     return issued;
 }
 
+causal_token cell_home::token_since(std::uint64_t incarnation) const {
+    causal_token issued;
+    raw().end_visit(shard_, issued, incarnation);
+    return issued;
+}
+
 write_receipt cell_home::receipt() const {
     try {
         return {context_->store.self().node, space_ != nullptr ? token() : causal_token()};
     } catch (const std::system_error&) {
         return {};
     }
-}
-
-bool cell_home::covers(const causal_token& written) const {
-    replication::detail::shard* const copy = space_ != nullptr ? raw().serving_copy(shard_) : nullptr;
-    if (copy == nullptr) {
-        return false;
-    }
-    const causal_token part = written.part(raw().token_part(shard_));
-    return copy->tokens().has_reached(part) || copy->tokens().is_outdated(part);
 }
 
 net::task<result<>> cell_home::reach(causal_token awaited, net::monotonic_time deadline) const {
@@ -152,8 +149,8 @@ net::task<result<>> cell_home::read_barrier(consistency_level wanted, net::monot
     const raw_options extras{.token = &seen};
     const encoded_state argument = crdt::encode(cell_barrier());
     const std::string no_key;
-    const auto met = co_await call(context_->server.operations().barrier, operation_kind::query, no_key,
-                                   argument, wanted, deadline, extras);
+    const auto met = co_await call(context_->requests.barrier, operation_kind::query, no_key, argument,
+                                   wanted, deadline, extras);
     if (!met) {
         co_return met;
     }
@@ -177,8 +174,8 @@ net::task<result<>> cell_home::acknowledge(const object_type& type, write_receip
     const consistency_level counted = is_own_disk ? consistency_level::local : wanted;
     const encoded_state argument = crdt::encode(cell_barrier{has_own_delta, is_own_disk});
     const std::string no_key;
-    const auto met = co_await call(context_->server.operations().barrier, operation_kind::shrink, no_key,
-                                   argument, counted, deadline, extras);
+    const auto met = co_await call(context_->requests.barrier, operation_kind::shrink, no_key, argument,
+                                   counted, deadline, extras);
     co_return met ? result<>() : result<>::unconfirmed(errc::level_not_met, met.reason);
 }
 
@@ -188,8 +185,8 @@ net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency
         const raw_options extras{.preferred = cells.copy.node};
         const encoded_state argument = crdt::encode(cells);
         const std::string no_key;
-        const auto reply = co_await call(context_->server.operations().scan, operation_kind::query, no_key,
-                                         argument, wanted, deadline, extras);
+        const auto reply = co_await call(context_->requests.scan, operation_kind::query, no_key, argument,
+                                         wanted, deadline, extras);
         co_return decode_reply<cell_page>(reply);
     }
     result<> fresh;
@@ -199,7 +196,7 @@ net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency
     if (context_->host.is_loading()) {
         fresh = result<>::rejected(errc::not_ready, "this node has begun to load again");
     }
-    co_return result<cell_page>(fresh, context_->server.scan(context_->store, cells));
+    co_return result<cell_page>(fresh, scan_cells(context_->declared, context_->store, cells));
 }
 
 net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, operation_kind kind,

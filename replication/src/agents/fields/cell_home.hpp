@@ -6,7 +6,7 @@
 
 #include <phoenix/replication/consistency.hpp>
 
-#include "agents/fields/cell_server.hpp"
+#include "agents/fields/cell_requests.hpp"
 #include "agents/fields/field_context.hpp"
 
 #include <functional>
@@ -61,8 +61,8 @@ public:
     /// Throws like node::token(). Returns the token of a new client if there is no such copy.
     [[nodiscard]] causal_token token() const;
     [[nodiscard]] write_receipt receipt() const;
-    /// True if a copy in a keyspace has all writes that a token names, or if their incarnations are retired.
-    [[nodiscard]] bool covers(const causal_token& written) const;
+    /// Names all that this node's copy has had since it had this incarnation, even if the copy is gone.
+    [[nodiscard]] causal_token token_since(std::uint64_t incarnation) const;
     [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline) const;
     [[nodiscard]] net::task<result<>> read_barrier(consistency_level wanted,
                                                    net::monotonic_time deadline) const;

@@ -4,9 +4,10 @@
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/detail/agents/field_slot.hpp>
 
-#include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,8 +15,8 @@ namespace phoenix::replication::agents::detail {
 
 /// The results of keyspace::define_raw().
 struct cell_operation_ids {
-    std::uint64_t fetch = 0;   ///< cell_request, answered by cell_report
-    std::uint64_t commit = 0;  ///< cell_commit, answered by cell_version
+    std::uint64_t read = 0;    ///< cell_request, answered by cell_report
+    std::uint64_t write = 0;   ///< cell_write, answered by cell_written
     std::uint64_t barrier = 0; ///< cell_barrier, without a result
     std::uint64_t scan = 0;    ///< cell_scan, answered by cell_page
 };
@@ -23,8 +24,6 @@ struct cell_operation_ids {
 /// Names the state of a cell in one copy of its shard.
 struct cell_version {
     static constexpr bool is_memberwise = true;
-    /// The value of `change` for a state that the copy has never had as a whole.
-    static constexpr std::uint64_t unknown = ~std::uint64_t{0};
 
     crdt::replica_id copy = {};
     /// The number of the cell's last change; 0 if the copy has no such cell.
@@ -33,9 +32,13 @@ struct cell_version {
     std::uint64_t as_of = 0;
     /// Grows when the copy collects tombstones, which does not count as a change; 0 if it has no such cell.
     std::uint64_t collections = 0;
+    /// The numbers above which the copy's dots and shares continue: see crdt::write_start().
+    std::string start = {};
+    bool is_expired = false;
 
     [[nodiscard]] bool has_state_of(const cell_version& other) const noexcept {
-        return copy == other.copy && change == other.change && collections == other.collections;
+        return copy == other.copy && change == other.change && collections == other.collections &&
+               start == other.start;
     }
 
     [[nodiscard]] bool is_later_than(const cell_version& other) const noexcept {
@@ -45,46 +48,44 @@ struct cell_version {
 
 struct cell_request {
     static constexpr bool is_memberwise = true;
-    static constexpr std::chrono::microseconds turn_max = std::chrono::seconds(2);
 
     std::uint64_t type = 0;
     /// The state that the caller has already.
     cell_version known = {};
-    /// The node that asks for a turn to change the cell, and the time that it needs; both 0 for a read.
-    node_id borrower = 0;
-    std::uint64_t turn_us = 0;
 };
 
 struct cell_report {
     static constexpr bool is_memberwise = true;
 
     cell_version version = {};
-    /// True if it is another node's turn. The members below then have their defaults.
-    bool is_busy = false;
     /// The state, in the version with the id `type`. It is empty if there is none, or if the caller has it.
     std::uint64_t type = 0;
     std::string state = {};
-    /// The numbers above which the copy's dots and shares continue: see crdt::write_start().
-    std::string start = {};
-    std::uint64_t cluster_time = 0;
     crdt::timestamp stamp = {};
-    bool has_disk = false;
-    bool is_disk_full = false;
-    bool is_memory_full = false;
 };
 
-struct cell_commit {
+struct cell_write {
     static constexpr bool is_memberwise = true;
 
-    node_id borrower = 0;
-    /// These three repeat the report on which the delta builds.
-    cell_version base = {};
-    std::string start = {};
-    std::uint64_t cluster_time = 0;
+    /// The version of the type that `edit` uses.
     std::uint64_t type = 0;
-    /// Empty if the borrower only ends its turn.
-    std::string delta = {};
-    crdt::timestamp stamp = {};
+    /// These two are the write_time.
+    node_id writer = 0;
+    std::uint64_t time = 0;
+    cell_edit edit = {};
+    /// The state from which the edit was computed, if it depends on one.
+    std::optional<cell_version> condition = {};
+};
+
+struct cell_written {
+    static constexpr bool is_memberwise = true;
+
+    node_id replica = 0;
+    /// True if nothing was written, because the caller must compute the edit from the present state.
+    bool needs_state = false;
+    /// The result of field_cell::apply(), and field_operation::is_modification.
+    bool has_own_delta = false;
+    bool is_modification = false;
 };
 
 /// An operation without an effect, whose caller wants its level. See operation_effect.

@@ -3,22 +3,26 @@
 
 #include <phoenix/replication/detail/agents/field_slot.hpp>
 
-#include <utility>
+#include <cstdint>
 
 namespace phoenix::replication::agents::detail {
 
 class field_removal final : public field_operation {
 public:
-    explicit field_removal(field_slot& slot, removal_scope scope = removal_scope::field) noexcept
-        : slot_(slot), scope_(scope) {}
+    explicit field_removal(field_slot& slot) noexcept : slot_(slot) {}
 
     void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.clear_local(); }
 
     void apply_to_cell(const cell_change& context) override {
         const cell_type& cells = *slot_.definition().cells;
         if (context.before != nullptr && !cells.summarize(*context.before).is_empty) {
-            cells.remove(context.store, *context.before);
+            context.store.remove(context.before->index());
         }
+    }
+
+    [[nodiscard]] bool describe(cell_edit& edit, const cell_base* /*base*/) override {
+        edit.what = cell_edit::action::remove;
+        return true;
     }
 
     [[nodiscard]] encoded_state apply_to_raft(encoded_view /*state*/,
@@ -30,28 +34,24 @@ public:
 
     [[nodiscard]] bool is_removal() const noexcept override { return true; }
 
-    [[nodiscard]] bool removes_agent() const noexcept override { return scope_ == removal_scope::agent; }
-
 private:
     field_slot& slot_;
-    removal_scope scope_;
 };
 
-/// Applies cell_type::amend() to a cell that exists. Only for the store_backend.
-class field_amendment final : public field_operation {
+/// Sets the deadline of a cell that has a value, and is no modification otherwise. Only for the store_backend.
+class field_expiry final : public field_operation {
 public:
-    field_amendment(const field_slot& slot, cell_amendment added) noexcept
-        : slot_(slot), added_(std::move(added)) {}
+    field_expiry(const field_slot& slot, std::uint64_t deadline) noexcept
+        : slot_(slot), deadline_(deadline) {}
 
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
     void apply_to_cell(const cell_change& context) override {
         // A new deadline must not revive an expired value, or pass to the next one.
-        was_applied_ =
-            context.before != nullptr &&
-            !(added_.deadline && (context.before->is_removed() || context.before->is_expired(context.now)));
-        if (was_applied_) {
-            slot_.definition().cells->amend(context.store, slot_.key(), added_);
+        is_modification = context.before != nullptr && !context.before->is_removed() &&
+                          !context.before->is_expired(context.now);
+        if (is_modification) {
+            slot_.definition().cells->set_deadline(context.store, slot_.key(), deadline_);
         }
     }
 
@@ -62,12 +62,15 @@ public:
 
     [[nodiscard]] bool may_add_data() const noexcept override { return false; }
 
-    [[nodiscard]] bool was_applied() const noexcept { return was_applied_; }
+    [[nodiscard]] bool describe(cell_edit& edit, const cell_base* /*base*/) override {
+        edit.what = cell_edit::action::deadline;
+        edit.parts.emplace_back(text_of(crdt::encode(deadline_)));
+        return true;
+    }
 
 private:
     const field_slot& slot_;
-    cell_amendment added_;
-    bool was_applied_ = false;
+    std::uint64_t deadline_;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -6,21 +6,43 @@
 
 namespace phoenix::replication::agents {
 
+namespace {
+
+[[nodiscard]] net::task<result<>> resolve_update(raft::kv agreed, raft::operation_id which,
+                                                 call_options options) {
+    if (options.level || options.token != nullptr) {
+        co_return result<>::rejected(errc::invalid_options,
+                                     "resolving an update: expected no level and no token");
+    }
+    if (which == raft::operation_id()) {
+        co_return result<>::unknown(
+            errc::invalid_request,
+            "resolving an update: expected an id, which only a consensus field returns");
+    }
+    co_return co_await agreed.resolve(which, options.timeout);
+}
+
+} // namespace
+
 std::vector<node_id> field_base::replicas() const {
     return any_slot().backend().replicas();
 }
 
-net::task<result<>> field_base::remove(const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().remove(detail::removal_scope::field, wanted, timeout);
+net::task<result<raft::operation_id>> field_base::remove(const call_options& options) {
+    return any_slot().remove(detail::removal_scope::field, options);
 }
 
 net::task<result<bool>> field_base::expire_after(std::chrono::microseconds time,
-                                                 const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().expire_after(time, wanted, timeout);
+                                                 const call_options& options) {
+    return any_slot().expire_after(time, options);
 }
 
-net::task<result<bool>> field_base::persist(const consistency_level& wanted, net::nanoseconds timeout) {
-    return any_slot().expire_after(std::nullopt, wanted, timeout);
+net::task<result<bool>> field_base::persist(const call_options& options) {
+    return any_slot().expire_after(std::nullopt, options);
+}
+
+net::task<result<>> field_base::resolve(raft::operation_id which, const call_options& options) {
+    return resolve_update(any_slot().context().agreed, which, options);
 }
 
 void field_base::throw_unbound() {

@@ -1,20 +1,44 @@
 // One field's cell (cell.hpp), as this node sees it.
 //
-// The cell is "here" if this node serves its shard. Otherwise, the accessors show a replica's last answer, and changes
-// run on a borrowed draft (remote_cell.hpp), which counts as being here while they do.
+// The cell is "here" if this node serves its shard. Otherwise, the accessors show a replica's last answer, and updates
+// are requests to the keyspace (cell_requests.hpp).
 #pragma once
 
+#include <phoenix/net/semaphore.hpp>
 #include <phoenix/replication/detail/agents/field_slot.hpp>
 
-#include "agents/fields/field_context.hpp"
-#include "agents/fields/remote_cell.hpp"
+#include "agents/fields/cell_home.hpp"
+#include "agents/fields/tier_backend.hpp"
 
-#include <functional>
 #include <limits>
 #include <memory>
 #include <tuple>
 
 namespace phoenix::replication::agents::detail {
+
+/// A replica's answer to a read.
+struct fetched_cell {
+    /// Never null. It is empty if the replica has no such cell.
+    std::shared_ptr<const unpacked_object> object;
+    cell_version version;
+    causal_token token;
+};
+
+/// The latest state that a handle has read.
+struct read_floor {
+    /// The copy that had the state; empty before the first read.
+    crdt::replica_id copy;
+    /// Null if that was this node's copy, which loses nothing within one incarnation.
+    std::shared_ptr<const fetched_cell> fetched;
+
+    friend bool operator==(const read_floor&, const read_floor&) = default;
+};
+
+/// The result of field_cell::send().
+struct sent_update {
+    write_receipt receipt;
+    bool has_own_delta = false;
+};
 
 class field_cell {
 public:
@@ -27,15 +51,12 @@ public:
     [[nodiscard]] const cell_home& home() const noexcept { return home_; }
 
     /// Returns null unless the cell is here. Valid until the caller is suspended.
-    [[nodiscard]] object_store* store() const { return draft_ != nullptr ? draft_ : home_.store(); }
+    [[nodiscard]] object_store* store() const { return home_.store(); }
 
     [[nodiscard]] bool is_here() const { return store() != nullptr; }
 
     /// False if the cell is elsewhere, and no replica has answered. It then looks empty.
     [[nodiscard]] bool is_known() const { return is_fetched_ || is_here(); }
-
-    /// True if the node that keeps the cell has a directory. Precondition: is_known().
-    [[nodiscard]] bool has_disk() const;
 
     /// Returns a timestamp above those in the cell.
     [[nodiscard]] crdt::timestamp stamp() const;
@@ -63,62 +84,60 @@ public:
 
     // --- Changes.
 
-    /// True if changes go to this node's copy. While its disk has trouble, they borrow the cell from another replica,
+    /// True if changes go to this node's copy. While its disk has trouble, they go to another replica,
     /// unless they must reach the disks of all replicas anyway.
     [[nodiscard]] bool is_changed_here() const {
         return is_here() &&
                (!home_.passes_writes_on() || field_.declared.durability() == durability_level::replicated);
     }
 
-    /// True if change() would not wait, so that the caller may take its step directly.
-    [[nodiscard]] bool can_change_now() const {
-        return is_changed_here() && !context_.server.is_reserved(key()) &&
-               (remote_ == nullptr || remote_->is_idle());
-    }
+    /// Applies an update. Returns true if that has certainly made a delta: see field_host::acknowledge_writes().
+    /// Precondition: is_here(), and refresh() was called.
+    bool apply(field_operation& change, write_time time, bool is_awaited);
 
-    /// Calls `step` while the cell is here, and waits until a replica has applied its effect. If a replica refuses
-    /// that, `step` is called again. Its exceptions propagate. Steps take effect in the order of the calls.
-    [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
-                                                          net::monotonic_time deadline);
+    /// Has a replica apply an update, once it has reached `awaited`. If the update depends on the state, reads that, and
+    /// repeats both steps until the replica still has it. Exceptions of the user's function propagate.
+    [[nodiscard]] net::task<result<sent_update>> send(field_operation* change, causal_token awaited,
+                                                      net::monotonic_time deadline);
 
-    /// Calls `steps` while `draft` stands for the cell's store.
-    void with_draft(object_store& draft, const std::function<void()>& steps);
+    // --- Monotonic reads.
 
-    /// Applies an update, as a part of a step. Returns true if that has certainly made a delta: see
-    /// field_host::acknowledge_writes(). Precondition: is_here().
-    bool apply(field_operation& change, bool is_awaited);
+    /// True if the state that the accessors show is known to be no older than a floor. It then becomes the floor.
+    /// Precondition: is_known().
+    [[nodiscard]] bool admit(read_floor& floor) const;
+
+    /// Looks for a replica that has all that the floor's copy had, so that admit() can succeed. Throws `refusal`.
+    [[nodiscard]] net::task<> catch_up(read_floor* floor, net::monotonic_time deadline);
 
     // --- Waiting. The first two throw `refusal`.
 
     /// Waits until the node has loaded its ordinary objects, and knows the members.
     [[nodiscard]] net::task<> until_node_loaded(net::monotonic_time deadline);
 
-    /// Also waits until the cell meets a level, fetches it unless it is here, and calls refresh().
-    [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline,
-                                           consistency_level wanted = consistency_level::local);
+    /// Also waits until the cell meets the level and has reached the token, fetches it unless it is here, and calls
+    /// refresh().
+    [[nodiscard]] net::task<> until_loaded(field_call call);
 
     /// Fetches a cell that is elsewhere, from a replica that has reached `awaited`.
     [[nodiscard]] net::task<result<>> fetch(consistency_level wanted, causal_token awaited,
                                             net::monotonic_time deadline);
 
-    /// See agent::reach() and agent::token().
-    [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline);
-    [[nodiscard]] causal_token token();
-
-    /// Names the state that the accessors show, and the updates that this node has just made. Throws like node::token().
-    [[nodiscard]] causal_token shown_token() const;
-
-    /// Makes token() name an update, even if the shard moves or this node turns to another replica. A receipt without a
-    /// token stands for an update of this node's copy.
-    void note_write(const write_receipt& written);
+    /// Names the state that the accessors show. Throws like node::token(). Precondition: is_known().
+    [[nodiscard]] causal_token token() const { return is_here() ? home_.token() : fetched_->token; }
 
 private:
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
-    /// A store, its incarnation and a change number; or null, 0 and a remote_cell::revision().
+    /// A store, its incarnation and a change number; or null, 0 and a value of `fetches_`.
     using sighting = std::tuple<const object_store*, std::uint64_t, std::uint64_t>;
 
-    [[nodiscard]] remote_cell& remote();
+    /// Throws if the report is malformed.
+    [[nodiscard]] std::shared_ptr<const unpacked_object> decode(const cell_report& report) const;
+    [[nodiscard]] net::task<net::semaphore::permit> until_sole_writer(net::monotonic_time deadline);
+    /// Fills the request from the last answer, or without a state. Returns false if it needs one.
+    [[nodiscard]] bool describe(field_operation& change, bool has_state, cell_write& request,
+                                std::exception_ptr& failure) const;
+    void raise(read_floor& floor) const;
     /// Returns the cell if it is at its last index, and has not changed.
     [[nodiscard]] const stored_object* find_unchanged(const object_store& in) const noexcept;
     void find();
@@ -130,15 +149,16 @@ private:
     const field_slot& slot_;
     const field_definition& field_;
     const cell_home home_;
-    /// Null until another node is asked.
-    std::unique_ptr<remote_cell> remote_;
+
+    /// The last answer to a read; null if there was none. The accessors show it while `is_fetched_`.
+    std::shared_ptr<const fetched_cell> fetched_;
     bool is_fetched_ = false;
-    object_store* draft_ = nullptr;
-    /// The tokens of the noted writes, and whether token() has been called since the last of them.
-    causal_token written_;
-    bool is_named_ = false;
-    /// True if only this node's copy can name one of them.
-    bool lacks_receipt_ = false;
+    /// The number of answers that have brought another state.
+    std::uint64_t fetches_ = 0;
+    /// The replica that has answered last, which requests prefer.
+    node_id replica_ = 0;
+    /// The conditional writes of this node take turns, or all but one of them would have to be repeated.
+    net::semaphore conditional_writer_{1};
 
     /// The index of the cell; no_index if there is none.
     std::size_t index_ = no_index;

@@ -3,16 +3,17 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include "agents/cache/cache_service.hpp"
-#include "agents/exchange/commit_exchange.hpp"
 #include "agents/exchange/schema_exchange.hpp"
-#include "agents/fields/raft_fields.hpp"
+#include "agents/fields/cell_messages.hpp"
 #include "cluster/format_catalog.hpp"
+#include "raft/kv/kv_machine.hpp"
 
 #include <algorithm>
 #include <array>
@@ -29,8 +30,6 @@ class keyspace;
 
 namespace phoenix::replication::agents::detail {
 
-class cell_server;
-class field_slot;
 class watch_list;
 
 /// The functions of a node that fields need.
@@ -65,13 +64,14 @@ struct field_context {
     field_host& host;
     /// The node's ordinary objects. cell_home finds the store of a cell.
     object_store& store;
-    const raft_fields& agreed;
+    const agents::schema& declared;
+    /// The fields of the tier `consensus`, and this node's copy of them, which is valid while the group is readable.
+    raft::kv agreed;
+    const raft::kv_machine& agreed_copy;
     raft::group group;
     cache_service& cache;
     const schema_exchange& schema;
-    commit_exchange& commits;
     watch_list& watches;
-    const cell_server& server;
     bool has_disk = false;
     /// Null until the service is attached.
     const format_catalog* formats = nullptr;
@@ -80,8 +80,10 @@ struct field_context {
     /// By field_definition::index: the keyspace of the field's cells; null if they are ordinary objects, or absent.
     std::vector<keyspace*> spaces = {};
 
-    /// Awaited when an update has left a shared field empty.
-    std::function<net::task<>(field_slot*, net::monotonic_time deadline)> on_emptied = {};
+    cell_operation_ids requests = {};
+
+    /// Returns the slot for a key, and creates it if the field is not open; null if the schema has no such field.
+    std::function<std::shared_ptr<field_slot>(std::string_view key)> open = {};
 
     /// The open fields, by key. A slot removes itself when it is closed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};

@@ -6,7 +6,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "agents/fields/field_cell.hpp"
-#include "agents/fields/tier_backend.hpp"
+#include "agents/fields/raft_backend.hpp"
 #include "agents/fields/value_register.hpp"
 #include "base/failure.hpp"
 #include "base/yield_timed.hpp"
@@ -210,7 +210,7 @@ net::task<> field_converter::find_in_group(key_set* keys) {
         co_return;
     }
     co_await or_throw(context_.group.catch_up());
-    const auto& records = context_.agreed.records();
+    const auto& records = context_.agreed_copy.records();
     std::size_t visited = 0;
     for (const field_definition* const field : finalized_) {
         const std::string prefix = field_slot::key_of(field->name, "");
@@ -230,7 +230,7 @@ net::task<> field_converter::find_in_group(key_set* keys) {
 }
 
 bool field_converter::is_outdated(std::string_view key) const {
-    const std::shared_ptr<field_slot> slot = open_(key);
+    const std::shared_ptr<field_slot> slot = context_.open(key);
     const field_definition& field = slot->definition();
     const bool is_plain = field.values.previous_type != 0;
     if (field_cell* const cell = slot->find_cell()) {
@@ -239,14 +239,17 @@ bool field_converter::is_outdated(std::string_view key) const {
         return is_plain && object != nullptr &&
                has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), field.values);
     }
-    const raft_field* const agreed = context_.agreed.find(key);
-    return agreed != nullptr &&
-           (is_plain ? has_previous_value(decode_state<value_register>(agreed->state), field.values)
-                     : agreed->type == field.stored->previous_id());
+    const raft::kv_value* const found = context_.agreed_copy.find(key);
+    if (found == nullptr) {
+        return false;
+    }
+    const agreed_field agreed = decode_agreed(found->text);
+    return is_plain ? has_previous_value(decode_state<value_register>(view_of(agreed.state)), field.values)
+                    : agreed.type == field.stored->previous_id();
 }
 
 net::task<> field_converter::convert(std::string key, cell_version stable) {
-    const std::shared_ptr<field_slot> slot = open_(key);
+    const std::shared_ptr<field_slot> slot = context_.open(key);
     if (!is_outdated(key)) {
         co_return;
     }
@@ -256,14 +259,15 @@ net::task<> field_converter::convert(std::string key, cell_version stable) {
     result<> status;
     try {
         const net::monotonic_time deadline = net::later(context_.loop.now(), default_timeout);
-        status = co_await slot->until_held(deadline);
+        const call_options own_copy(consistency_level::local);
+        status = co_await slot->locate(own_copy);
         object_store* const store = cell != nullptr ? cell->store() : nullptr;
         const stored_object* const object = status && store != nullptr && store->self() == stable.copy
                                                 ? cell->stored_value().object
                                                 : nullptr;
         if (status && slot->where() == tier::consensus) {
             tier_backend::pending_update commit =
-                slot->backend().update(rewrite, consistency_level::local, deadline);
+                slot->backend().update(rewrite, {consistency_level::local, deadline});
             status = co_await std::move(*commit);
         } else if (object != nullptr && object->changed() <= stable.as_of && rules.previous_type != 0 &&
                    has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), rules)) {

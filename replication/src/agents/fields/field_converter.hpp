@@ -13,7 +13,6 @@
 #include "cluster/format_catalog.hpp"
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -25,10 +24,7 @@ namespace phoenix::replication::agents::detail {
 
 class field_converter {
 public:
-    using slot_opener = std::function<std::shared_ptr<field_slot>(std::string_view key)>;
-
-    field_converter(field_context& context, slot_opener open) noexcept
-        : context_(context), open_(std::move(open)) {}
+    explicit field_converter(field_context& context) noexcept : context_(context) {}
 
     /// Declares the formats of all fields. `fields` must outlive this object.
     void declare(const schema& fields, format_catalog& formats);
@@ -51,7 +47,6 @@ private:
     [[nodiscard]] net::task<> convert(std::string key, cell_version stable);
 
     field_context& context_;
-    slot_opener open_;
     /// The fields with conversions, and those of them whose upgrades were finalized when the last search began.
     std::vector<const field_definition*> fields_;
     std::vector<const field_definition*> finalized_;

@@ -31,7 +31,7 @@ namespace phoenix::replication::agents::detail {
 
 namespace {
 
-/// The interval at which a node looks for lapsed turns, and for copies of shards that have come or gone.
+/// The interval at which a node looks for copies of shards that have come or gone.
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::size_t agent_id_bytes_max = 256;
 
@@ -78,13 +78,12 @@ constexpr std::size_t agent_id_bytes_max = 256;
 field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
                              raft::raft_service& groups, schema declared, const cache_options& cache,
                              bool has_disk)
-    : schema_(std::move(declared)), watches_(changes), agreed_(watches_),
-      group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache), announcements_(describe(schema_)),
-      commits_(owner, group_), conflict_server_(*this), server_(owner, schema_, has_disk),
-      context_{owner,          *this,    store,    agreed_, group_,  cache_,
-               announcements_, commits_, watches_, server_, has_disk} {
+    : schema_(std::move(declared)), watches_(changes), group_(groups.open("phoenix.fields", *agreed_)),
+      cache_(owner, cache), announcements_(describe(schema_)), conflict_server_(*this),
+      context_{owner,  *this,          store,    schema_, raft::kv(group_, agreed_), *agreed_, group_,
+               cache_, announcements_, watches_, has_disk} {
+    context_.open = std::bind_front(&field_service::open_key, this);
     cache_.set_observer(watches_);
-    context_.on_emptied = std::bind_front(&field_service::pass_on_times, this);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
@@ -110,7 +109,9 @@ void field_service::place_fields(std::uint32_t shards,
                                     .shards = shards,
                                     .factor = static_cast<std::uint32_t>(rules.factor()),
                                     .tag_of = &field_slot::agent_in});
-            server_.serve(*space);
+            if (spaces_.size() == 1) {
+                define_cell_requests(*space, context_);
+            }
         }
         context_.spaces[field->index] = space;
     }
@@ -189,21 +190,25 @@ std::vector<const field_definition*> field_service::fields_of(std::string_view k
     return found;
 }
 
-net::task<result<agent_page>> field_service::list_ids(replication::detail::cpp_type state, std::string prefix,
-                                                      std::string cursor, std::size_t limit,
-                                                      consistency_level wanted, net::nanoseconds timeout) {
-    if (limit == 0 || limit > agent_page::ids_max) {
+net::task<result<key_page>> field_service::list_ids(replication::detail::cpp_type state, std::string prefix,
+                                                    std::string cursor, std::size_t limit,
+                                                    call_options options) {
+    constexpr std::size_t ids_max = 100'000;
+    if (limit == 0 || limit > ids_max) {
         throw_error(errc::invalid_options,
-                    fmt::format("listing agents: expected a limit from 1 to {}, found {}",
-                                agent_page::ids_max, limit));
+                    fmt::format("listing agents: expected a limit from 1 to {}, found {}", ids_max, limit));
     }
-    agent_search search(context_, kept_, [this](std::string_view key) { return open_key(key); },
+    if (options.token != nullptr) {
+        co_return result<>::rejected(errc::invalid_options,
+                                     "listing agents: expected no token: use the level majority");
+    }
+    agent_search search(context_, kept_,
                         {fields_of(schema_.kind_of(state).name), std::move(prefix), std::move(cursor), limit,
-                         wanted, timeout});
+                         options.level.value_or(consistency_level::majority), options.timeout});
     co_return co_await search.run();
 }
 
-subscription field_service::watch_agents(replication::detail::cpp_type state,
+subscription field_service::watch_agents(replication::detail::cpp_type state, std::string prefix,
                                          std::function<void(const agent_event&)> callback,
                                          std::function<void()> on_loaded) {
     const std::string& kind = schema_.kind_of(state).name;
@@ -217,48 +222,9 @@ subscription field_service::watch_agents(replication::detail::cpp_type state,
             fmt::format("watching each {}: expected a field in the tier crdt, persistent or consensus",
                         kind));
     }
-    return std::make_shared<agent_watch>(context_, std::move(fields), std::move(callback),
+    return std::make_shared<agent_watch>(context_, std::move(fields), std::move(prefix), std::move(callback),
                                          std::move(on_loaded))
         ->start();
-}
-
-net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_time deadline) {
-    const std::string_view name = emptied->definition().name;
-    try {
-        write_times times = emptied->backend().times();
-        if (times.is_bottom()) {
-            co_return;
-        }
-        // The best heir keeps the times for ever, and takes them without a quorum.
-        std::shared_ptr<field_slot> heir;
-        std::pair<bool, bool> best;
-        for (const field_definition* const field : fields_of(name.substr(0, name.find('.')))) {
-            const std::shared_ptr<field_slot> slot = open(*field, emptied->agent());
-            field_cell* const cell = slot->find_cell();
-            if (slot.get() != emptied && cell != nullptr && !cell->is_here()) {
-                co_await cell->until_loaded(deadline);
-            }
-            if (!slot->is_shared() || !slot->has_value()) {
-                continue;
-            }
-            const bool expires = cell != nullptr ? cell->has_deadline()
-                                                 : agreed_.records().find(slot->key())->deadline.has_value();
-            if (const std::pair rank(!expires, cell != nullptr); heir == nullptr || rank > best) {
-                heir = slot;
-                best = rank;
-            }
-            if (best.first && best.second) {
-                break;
-            }
-        }
-        if (heir != nullptr) {
-            times.record(emptied->node(), context_.next_write_time());
-            co_await heir->backend().add_times(std::move(times), deadline);
-        }
-    } catch (const std::system_error& e) {
-        rethrow_if_canceled(e);
-    } catch (const std::runtime_error&) { // NOLINT(bugprone-empty-catch): the update itself has been applied
-    }
 }
 
 // --- Upkeep.
@@ -266,10 +232,8 @@ net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_tim
 net::task<> field_service::keep_up() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
-        server_.drop_lapsed_turns();
         conflicts_.follow_copies();
         watch_copies();
-        watches_.announce({group_event::kind::upkeep});
     }
 }
 
@@ -289,23 +253,28 @@ void field_service::watch_copies() {
 
 // --- Conflicts.
 
-net::task<> field_service::find_conflict(std::string key, std::map<std::string, field_conflict>* found) {
+net::task<> field_service::find_conflict(std::string key, call_options options,
+                                         std::map<std::string, field_conflict>* found) {
     const std::shared_ptr<field_slot> slot = open_key(key);
     if (slot == nullptr) {
         co_return;
     }
-    const result<field_source> source = co_await slot->locate(consistency_level::majority, default_timeout);
+    const result<field_source> source = co_await slot->locate(options);
     if (std::optional<field_conflict> unresolved = slot->conflict(source.value_or_throw())) {
         found->insert_or_assign(std::move(key), *std::move(unresolved));
     }
 }
 
-net::task<std::vector<field_conflict>> field_service::conflicts() {
-    co_await net::with_deadline(context_.host.caught_up(), default_timeout);
+net::task<std::vector<field_conflict>> field_service::conflicts(call_options options) {
+    if (options.token != nullptr) {
+        throw_error(errc::invalid_options, "listing conflicts: expected no token: use the level majority");
+    }
+    options.level = options.level.value_or(consistency_level::majority);
+    co_await net::with_deadline(context_.host.caught_up(), options.timeout);
     std::map<std::string, field_conflict> found;
-    cell_search search{{}, {.wants_conflicts = true}, consistency_level::majority, default_timeout, {}};
-    search.visit = [this, &found](std::string key) {
-        return find_conflict(std::move(key), &found);
+    cell_search search{{}, {.wants_conflicts = true}, *options.level, options.timeout, {}};
+    search.visit = [this, &options, &found](std::string key) {
+        return find_conflict(std::move(key), options, &found);
     };
     for (const auto& field : schema_.fields()) {
         if (field->values.may_conflict()) {
@@ -322,15 +291,15 @@ net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_return all;
 }
 
-net::task<result<>> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                           std::size_t write) {
+net::task<result<>> field_service::keep(std::string field, std::string agent, std::uint64_t ticket,
+                                        std::size_t write, call_options options) {
     const field_definition* const found = schema_.find_field(field);
     if (found == nullptr) {
         co_return result<>::rejected(errc::invalid_request, "expected a field such as kind.member, found \"" +
                                                                 field + "\", which this node does not have");
     }
     const std::shared_ptr<field_slot> slot = open(*found, agent);
-    co_return co_await slot->keep(ticket, write, default_timeout);
+    co_return co_await slot->keep(ticket, write, options);
 }
 
 // --- Metrics.
@@ -350,7 +319,7 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
         .add(conflicts_.open_count());
     out.gauge("phoenix_fields_kept_bytes", "Memory of the local fields that outlive their handles.")
         .add(kept_.bytes());
-    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds.").add(agreed_.size());
+    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds.").add(agreed_->size());
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -37,8 +37,6 @@ protected:
 
     [[nodiscard]] field_context& context() noexcept { return context_; }
 
-    [[nodiscard]] cell_server& server() noexcept { return server_; }
-
     [[nodiscard]] const schema& declared() const noexcept { return schema_; }
 
     /// Returns null if the schema has no field for this key.
@@ -48,18 +46,24 @@ private:
     // --- service
     void attach(const node_context& node) override;
 
-    std::vector<protocol*> protocols() override { return {&cache_, &announcements_, &commits_}; }
+    std::vector<protocol*> protocols() override { return {&cache_, &announcements_}; }
 
     net::task<> run() override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     // --- agent_service and conflict_source
-    net::task<std::vector<field_conflict>> conflicts() override;
-    net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                std::size_t write) override;
+    net::task<std::vector<field_conflict>> conflicts(call_options options) override;
 
-    net::task<result<>> resolve(const field_conflict& found, std::size_t write) override {
-        return resolve(found.field, found.agent, found.ticket, write);
+    net::task<std::vector<field_conflict>> conflicts() override { return conflicts(call_options()); }
+
+    net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                std::size_t write) override {
+        return keep(std::move(field), std::move(agent), ticket, write, call_options());
+    }
+
+    net::task<result<>> resolve(const field_conflict& found, std::size_t write,
+                                const call_options& options) override {
+        return keep(found.field, found.agent, found.ticket, write, options);
     }
 
     subscription on_conflict(std::function<void(const field_conflict&)> callback) override {
@@ -79,21 +83,22 @@ private:
     std::shared_ptr<field_slot> open_slot(replication::detail::cpp_type state, std::size_t index,
                                           std::string_view id) override;
 
-    net::task<result<agent_page>> list_ids(replication::detail::cpp_type state, std::string prefix,
-                                           std::string cursor, std::size_t limit, consistency_level wanted,
-                                           net::nanoseconds timeout) override;
+    net::task<result<key_page>> list_ids(replication::detail::cpp_type state, std::string prefix,
+                                         std::string cursor, std::size_t limit,
+                                         call_options options) override;
 
-    subscription watch_agents(replication::detail::cpp_type state,
+    subscription watch_agents(replication::detail::cpp_type state, std::string prefix,
                               std::function<void(const agent_event&)> callback,
                               std::function<void()> on_loaded) override;
 
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
-    /// Copies the write_times of a field that has become empty to another field, so that the agent's version grows.
-    [[nodiscard]] net::task<> pass_on_times(field_slot* emptied, net::monotonic_time deadline);
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
 
-    [[nodiscard]] net::task<> find_conflict(std::string key, std::map<std::string, field_conflict>* found);
+    [[nodiscard]] net::task<result<>> keep(std::string field, std::string agent, std::uint64_t ticket,
+                                           std::size_t write, call_options options);
+    [[nodiscard]] net::task<> find_conflict(std::string key, call_options options,
+                                            std::map<std::string, field_conflict>* found);
     [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
     [[nodiscard]] net::task<> keep_up();
     /// Schedules all watches if this node serves other copies of shards than at the last call.
@@ -106,19 +111,15 @@ private:
     std::vector<std::uint64_t> copies_;
     memory_census* census_ = nullptr;
     watch_list watches_;
-    raft_fields agreed_;
+    const std::shared_ptr<raft::kv_machine> agreed_ = std::make_shared<raft::kv_machine>();
     raft::group group_;
     cache_service cache_;
     schema_exchange announcements_;
-    commit_exchange commits_;
     conflict_server conflict_server_;
-    cell_server server_;
     field_context context_;
     kept_fields kept_;
     conflict_watch conflicts_{context_};
-    field_converter converter_{context_, [this](std::string_view key) {
-                                   return open_key(key);
-                               }};
+    field_converter converter_{context_};
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -26,6 +26,11 @@ namespace {
     }
 }
 
+[[nodiscard]] field_call begin_call(const field_context& context, const call_options& options,
+                                    const consistency_level& fallback) noexcept {
+    return {options.level.value_or(fallback), net::later(context.loop.now(), options.timeout), options.token};
+}
+
 } // namespace
 
 encoded_value field_conversion::down_exactly(std::string_view latest) const {
@@ -89,76 +94,85 @@ void field_slot::check_declaration() const {
     }
 }
 
-void field_slot::check_level(const consistency_level& wanted) const {
-    if (!wanted.is_local() && (where() == tier::local || where() == tier::cache)) [[unlikely]] {
+void field_slot::check_options(const call_options& options) const {
+    if (!is_shared() && ((options.level && !options.level->is_local()) || options.token != nullptr))
+        [[unlikely]] {
         throw refusal(
             errc::invalid_options,
-            fmt::format("the tier {} has no consistency levels: leave the level out, or choose another tier",
+            fmt::format("the tier {} has no consistency levels and no tokens: leave them out, or choose "
+                        "another tier",
                         to_string(where())));
     }
 }
 
-net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, consistency_level wanted,
-                                       net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+net::task<result<raft::operation_id>> field_slot::update(std::unique_ptr<field_operation> change,
+                                                         call_options options) {
+    const field_call call = begin_call(context_, options, consistency_level::local);
     result<> status;
     try {
+        check_options(options);
         while (must_load()) {
-            co_await cell_->until_node_loaded(deadline);
+            co_await cell_->until_node_loaded(call.deadline);
         }
         check_declaration();
-        check_level(wanted);
-        // Only a replica's own cell shows for certain that the field is empty.
-        const bool may_have_value = is_shared() && (has_value() || cell_ == nullptr || !cell_->is_here());
-        tier_backend::pending_update pending = backend_->update(*change, wanted, deadline);
-        if (pending) {
-            status = co_await std::move(*pending);
+        if (change->is_removal()) {
+            if (const result<> possible = check_removable(); !possible) {
+                throw refusal(possible.error, possible.reason);
+            }
         }
-        if (may_have_value && !has_value() && status.outcome != outcome::rejected && !change->removes_agent())
-            [[unlikely]] {
-            co_await context_.on_emptied(this, deadline);
-        }
+        tier_backend::pending_update pending = backend_->update(*change, call);
         if (!pending) {
             if (is_watched_ && cell_ != nullptr && cell_->home().space() != nullptr) [[unlikely]] {
                 context_.watches.schedule(key_);
             }
             context_.count(where(), outcome::ok);
-            co_return result<>();
+            co_return result<raft::operation_id>();
         }
+        status = co_await std::move(*pending);
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());
     }
     if (is_watched_) {
-        // The update may have arrived in a snapshot, which the watches would notice only later.
         context_.watches.schedule(key_);
     }
     context_.count(where(), status.outcome);
-    co_return named(std::move(status));
+    co_return result<raft::operation_id>(named(std::move(status)), change->proposal);
 }
 
-net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wanted,
-                                       net::nanoseconds timeout) {
-    const bool ignores_level = scope == removal_scope::agent && !is_shared();
-    return update(std::make_unique<field_removal>(*this, scope),
-                  ignores_level ? consistency_level::local : wanted, timeout);
+result<> field_slot::check_removable() const {
+    if (cell_ == nullptr || field_.cells->is_removable()) {
+        return {};
+    }
+    return result<>::rejected(
+        errc::unsupported_type,
+        fmt::format("a {} cannot tell removed data from later updates: use a removable type, "
+                    "such as counter, set or map",
+                    field_.type));
+}
+
+net::task<result<raft::operation_id>> field_slot::remove(removal_scope scope, const call_options& options) {
+    // The options of a whole agent are meant for its fields in keyspaces.
+    const bool takes_options = scope == removal_scope::field || cell_ != nullptr;
+    return update(std::make_unique<field_removal>(*this),
+                  takes_options ? options : call_options(options.timeout));
 }
 
 net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::microseconds> time,
-                                                 consistency_level wanted, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+                                                 call_options options) {
+    const field_call call = begin_call(context_, options, consistency_level::local);
     if (time) {
         time = std::clamp<std::chrono::microseconds>(*time, {}, std::chrono::years(100));
     }
     try {
+        check_options(options);
         while (must_load()) {
-            co_await cell_->until_node_loaded(deadline);
+            co_await cell_->until_node_loaded(call.deadline);
         }
         check_declaration();
-        check_level(wanted);
         if (!time && field_.declared.ttl()) {
             throw refusal(errc::invalid_request, "the field's policy has a TTL: use expire_after() instead");
         }
-        const result<bool> found = co_await backend_->expire_after(time, wanted, deadline);
+        const result<bool> found = co_await backend_->expire_after(time, call);
         if (is_watched_) {
             context_.watches.schedule(key_);
         }
@@ -168,22 +182,23 @@ net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::micr
     }
 }
 
-net::task<result<>> field_slot::acquire(std::int64_t amount, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+net::task<result<>> field_slot::acquire(std::int64_t amount, call_options options) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), options.timeout);
     if (cell_ == nullptr) {
         co_return named(
             result<>::rejected(errc::invalid_request,
                                "this tier has one holder of all rights: call update() without acquire()"));
     }
-    const result<> loaded = co_await until_held(deadline);
+    // The level and the token apply to the read that shows who holds the rights.
+    const result<> loaded = co_await locate(options);
     if (!loaded) {
         co_return loaded;
     }
     co_return co_await context_.host.acquire(*field_.stored, key_, amount, context_.time_left(deadline));
 }
 
-net::task<result<>> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
-                                     net::nanoseconds /*timeout*/) {
+net::task<result<raft::operation_id>> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
+                                                       call_options /*options*/) {
     co_return named(result<>::rejected(errc::invalid_request, "the field is a CRDT, and has no conflicts"));
 }
 
@@ -196,40 +211,50 @@ result<> field_slot::named(result<> status) const {
 
 // --- Reads.
 
-std::optional<field_source> field_slot::try_locate(const consistency_level& wanted) {
-    return wanted.is_local() ? backend_->try_read() : std::nullopt;
+shared_floor field_slot::make_floor() const {
+    return cell_ != nullptr && cell_->home().space() != nullptr ? std::make_shared<read_floor>() : nullptr;
 }
 
-net::task<result<field_source>> field_slot::locate(consistency_level wanted, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+std::optional<field_source> field_slot::try_locate(const call_options& options, read_floor* floor) {
+    if (options.token != nullptr ||
+        !(options.level ? options.level->is_local() : where() != tier::consensus)) {
+        return std::nullopt;
+    }
+    const std::optional<field_source> found = backend_->try_read();
+    return found && (floor == nullptr || cell_->admit(*floor)) ? found : std::nullopt;
+}
+
+net::task<result<field_source>> field_slot::locate(call_options options, shared_floor floor) {
+    const field_call call =
+        begin_call(context_, options,
+                   where() == tier::consensus ? consistency_level::majority : consistency_level::local);
     try {
-        check_level(wanted);
-        const field_source found = co_await backend_->read(wanted, deadline);
+        check_options(options);
+        field_source found = co_await backend_->read(call);
+        while (floor != nullptr && !cell_->admit(*floor)) {
+            co_await cell_->catch_up(floor.get(), call.deadline);
+            found = co_await backend_->read(call);
+        }
+        try {
+            if (call.token != nullptr && cell_ != nullptr) {
+                call.token->merge(cell_->token());
+            }
+        } catch (const std::system_error& e) {
+            throw refusal(e.code(), e.what());
+        }
         co_return result<field_source>::ok(found);
     } catch (const refusal& why) {
-        co_return failed_read(why);
+        co_return result<>::rejected(why.error, fmt::format("reading {}: {}", key_, why.what()));
     }
 }
 
-std::optional<field_source> field_slot::held() {
-    return backend_->held();
-}
-
-net::task<result<>> field_slot::until_held(net::monotonic_time deadline) {
-    try {
-        co_await backend_->until_held(deadline);
-    } catch (const refusal& why) {
-        co_return failed_read(why);
-    }
-    co_return result<>();
+std::optional<field_source> field_slot::held(read_floor* floor) {
+    const std::optional<field_source> found = backend_->held();
+    return found && (floor == nullptr || cell_->admit(*floor)) ? found : std::nullopt;
 }
 
 bool field_slot::has_value() {
     return backend_->has_value();
-}
-
-result<> field_slot::failed_read(const refusal& why) const {
-    return result<>::rejected(why.error, fmt::format("reading {}: {}", key_, why.what()));
 }
 
 void field_slot::throw_wrong_type() const {

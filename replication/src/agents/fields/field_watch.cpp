@@ -41,7 +41,12 @@ subscription field_watch::start() {
     // The watch outlives its subscription if the subscriber ends that in its callback.
     subscription started(
         std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
-    if (slot_->where() != tier::cache) {
+    if (slot_->where() == tier::consensus) {
+        commits_ = context_.agreed.on_change(
+            slot_->key(),
+            [this](std::span<const raft::kv::event> events) { shared_from_this()->add_commits(events); },
+            std::exchange(on_loaded_, nullptr));
+    } else if (slot_->where() != tier::cache) {
         capture();
     }
     schedule();
@@ -50,6 +55,7 @@ subscription field_watch::start() {
 
 void field_watch::close() noexcept {
     is_open_ = false;
+    commits_.end();
     cell_changes_.end();
     remote_changes_.end();
     cell_patches_.end();
@@ -59,7 +65,7 @@ void field_watch::close() noexcept {
 // --- In a round.
 
 void field_watch::schedule() {
-    if (is_scheduled_) {
+    if (is_scheduled_ || slot_->where() == tier::consensus) {
         return;
     }
     list_.changes().defer([weak = weak_from_this()] {
@@ -88,6 +94,24 @@ void field_watch::update() {
     if (is_open_ && on_loaded_ && (slot_->where() == tier::cache ? !awaits_first_answer_ : is_held())) {
         std::exchange(on_loaded_, nullptr)();
     }
+}
+
+void field_watch::add_commits(std::span<const raft::kv::event> events) {
+    for (const raft::kv::event& each : events) {
+        try {
+            if (each.kind == change_kind::removed || each.kind == change_kind::expired) {
+                replace(nullptr, 0, each.kind == change_kind::expired);
+            } else {
+                // The group's time may stand still, so only the group can end the TTL.
+                const field_source source =
+                    static_cast<raft_backend&>(slot_->backend()).source_of(each.value, each.revision);
+                replace(&source, no_expiry);
+            }
+        } catch (...) {
+            report_failure();
+        }
+    }
+    deliver();
 }
 
 void field_watch::deliver() {
@@ -154,16 +178,16 @@ void field_watch::start_fetch() {
 
 net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
     net::loop& loop = self->context_.loop;
-    const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
     field_cell& cell = *self->cell_;
     std::string failure;
     if (self->context_.host.is_loading()) {
-        failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
+        failure = co_await failure_of(self->context_.host.caught_up());
     }
     if (failure.empty()) {
         // The replica that answers may lag behind the one that has reported the change.
         const causal_token reported = raw_keyspace::of(*cell.home().space()).watched_token(cell.key());
         const consistency_level any = consistency_level::local;
+        const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
         failure = co_await failure_of(or_throw(cell.fetch(any, reported, deadline)));
     }
     if (!failure.empty()) {
@@ -178,8 +202,7 @@ net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
 
 bool field_watch::is_held() const {
     // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
-    return cell_ != nullptr ? cell_->is_known()
-                            : slot_->where() == tier::local || has_copy_of(context_.group);
+    return cell_ == nullptr || cell_->is_known();
 }
 
 const local_backend& field_watch::local() const noexcept {
@@ -233,9 +256,6 @@ void field_watch::capture_value() {
     if (source.at.where == tier::local) {
         list_.wake_at(*this, local().deadline());
         end = to_cluster_time(local().deadline());
-    } else if (source.at.where == tier::consensus) {
-        // The group's time may stand still, so only the group can end the TTL.
-        has_expired = source.at.number == 0 && slot_->definition().declared.ttl();
     } else if (const stored_object* const cell = cell_->object()) {
         end = cell->deadline();
         has_expired = end <= context_.store.wall_time();

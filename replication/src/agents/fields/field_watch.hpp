@@ -1,11 +1,12 @@
 // Makes the patches for one subscriber of one field (field_copy.hpp).
 //
-// The tiers report their changes through the watch_list, from within a write or the application of a Raft entry. So the
-// functions that they call only queue patches. The subscriber gets these in a round of the change_feed.
+// The tiers report their changes through the watch_list, from within a write. So the functions that they call only
+// queue patches. The subscriber gets these in a round of the change_feed. A consensus field has the events of its kv.
 #pragma once
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/agents/field_copy.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "agents/cache/cache_entry.hpp"
 #include "agents/fields/watch_list.hpp"
@@ -15,6 +16,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 namespace phoenix::replication::agents::detail {
@@ -53,6 +55,7 @@ private:
     // --- In a round.
     void update();
     void deliver();
+    void add_commits(std::span<const raft::kv::event> events);
     /// Asks the owner of a cached field at intervals, and ends values that it has not confirmed.
     void poll_cache();
 
@@ -107,6 +110,9 @@ private:
     bool is_outdated_ = false;
     bool is_fetching_ = false;
     net::monotonic_time next_fetch_ = {};
+
+    /// The subscription to a consensus field's key.
+    subscription commits_;
 
     // --- The tier `cache`.
     /// True from the first request until its answer, or until the second request.

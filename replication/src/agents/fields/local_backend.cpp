@@ -6,8 +6,7 @@
 
 namespace phoenix::replication::agents::detail {
 
-tier_backend::pending_update local_backend::update(field_operation& change, consistency_level /*wanted*/,
-                                                   net::monotonic_time /*deadline*/) {
+tier_backend::pending_update local_backend::update(field_operation& change, const field_call& /*call*/) {
     expire();
     if (change.is_removal()) [[unlikely]] {
         remove(change);
@@ -48,8 +47,7 @@ void local_backend::start_anew() noexcept {
 }
 
 net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                    consistency_level /*wanted*/,
-                                                    net::monotonic_time /*deadline*/) {
+                                                    field_call /*call*/) {
     if (!has_value()) {
         co_return result<bool>::ok(false);
     }
@@ -71,7 +69,7 @@ std::optional<field_source> local_backend::held() {
     return field_source{{tier::local, false, revision_}};
 }
 
-net::task<field_source> local_backend::read(consistency_level /*wanted*/, net::monotonic_time /*deadline*/) {
+net::task<field_source> local_backend::read(field_call /*call*/) {
     co_return *held();
 }
 

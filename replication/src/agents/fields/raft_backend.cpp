@@ -1,15 +1,15 @@
 #include "agents/fields/raft_backend.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "raft/consensus/consensus.hpp"
 
 #include <fmt/format.h>
 
-#include <iterator>
+#include <algorithm>
 #include <set>
 #include <utility>
 
@@ -18,7 +18,7 @@ namespace phoenix::replication::agents::detail {
 namespace {
 
 constexpr std::chrono::milliseconds voters_poll(10);
-constexpr std::chrono::milliseconds turn_poll(1);
+constexpr std::chrono::milliseconds claim_length_min(200);
 
 constexpr const char* not_in_group =
     "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
@@ -33,89 +33,77 @@ constexpr std::size_t shared_bytes_max = raft::command_bytes_max;
     return core != nullptr ? core->log().members().voters.size() : 0;
 }
 
-/// A node needs about two round trips to use its turn. The election timeout follows the round trip, and covers them.
-[[nodiscard]] std::uint64_t patience_in(const raft::group& group) noexcept {
-    const net::nanoseconds needed =
-        group.core() != nullptr ? group.core()->election_timeout() : net::nanoseconds(0);
-    return static_cast<std::uint64_t>(
-        std::max<std::int64_t>(0, (needed - raft_fields::turn_length) / std::chrono::microseconds(1)));
-}
-
-/// Turns an error of `work` into a refusal. Cancellation propagates.
-[[nodiscard]] net::task<> or_refuse(net::task<> work) {
-    try {
-        co_await std::move(work);
-    } catch (const std::system_error& e) {
-        rethrow_if_canceled(e);
-        throw refusal(e.code(), e.what());
-    }
-}
+/// An upper bound for the size of a transaction without its keys and its record.
+constexpr std::size_t transaction_overhead = 128;
 
 } // namespace
 
-bool has_copy_of(const raft::group& group) noexcept {
-    const raft::consensus* const core = group.core();
-    return group.is_readable() && group.applied() >= core->log().snapshot().index &&
-           core->log().members_at(group.applied()).has(core->self());
-}
-
-net::task<> until_copy_of_group(field_context* context, net::monotonic_time deadline) {
-    for (;;) {
-        co_await or_throw(
-            context->group.catch_up(call_options(consistency_level::local, context->time_left(deadline))));
-        if (has_copy_of(context->group)) {
-            co_return;
-        }
-        if (context->loop.now() >= deadline) {
-            throw_error(errc::unavailable, not_in_group);
-        }
-        co_await net::sleep_for(voters_poll);
+agreed_field decode_agreed(std::string_view value) {
+    try {
+        return crdt::decode<agreed_field>(view_of(value));
+    } catch (const crdt::decode_error&) {
+        return {.state = std::string(value)};
     }
-}
-
-tier_backend::pending_update raft_backend::update(field_operation& change, consistency_level wanted,
-                                                  net::monotonic_time deadline) {
-    return commit(&change, wanted, deadline);
 }
 
 // --- Reads.
 
-field_source raft_backend::committed_value() {
-    const raft_field* const found = context_.agreed.find(slot_.key());
-    if (found == nullptr) {
-        return {{tier::consensus}};
+encoded_value raft_backend::latest_state(const agreed_field& stored) const {
+    if (stored.state.empty() || stored.type == field_.stored->id()) {
+        return stored.state;
     }
-    const field_source::revision at{tier::consensus, false, found->version};
-    if (found->type == field_.stored->id()) {
-        return {at, nullptr, found->state};
-    }
-    if (found->type != field_.stored->previous_id() || !field_.values.conversion) {
+    if (stored.type != field_.stored->previous_id() || stored.type == 0 || !field_.values.conversion) {
         slot_.throw_wrong_type();
     }
-    if (converted_version_ != found->version) {
-        converted_ = field_.values.conversion->up(text_of(found->state));
-        converted_version_ = found->version;
+    return field_.values.conversion->up(stored.state);
+}
+
+field_source raft_backend::source_of(std::string_view value, raft::log_index revision) {
+    if (state_revision_ != revision) {
+        state_ = latest_state(decode_agreed(value));
+        state_revision_ = revision;
     }
-    return {at, nullptr, view_of(converted_)};
+    return {{tier::consensus, false, revision.value}, nullptr, view_of(state_)};
+}
+
+field_source raft_backend::committed_value() {
+    const auto* const found = context_.agreed_copy.records().find(slot_.key());
+    return found != nullptr ? source_of(found->value.text, found->revision) : field_source{{tier::consensus}};
 }
 
 std::optional<field_source> raft_backend::held() {
-    return has_copy_of(context_.group) ? std::optional(committed_value()) : std::nullopt;
-}
-
-net::task<> raft_backend::until_held(net::monotonic_time deadline) {
-    if (!has_copy_of(context_.group)) {
-        co_await or_refuse(until_copy_of_group(&context_, deadline));
-    }
+    return context_.group.is_readable() ? std::optional(committed_value()) : std::nullopt;
 }
 
 bool raft_backend::has_value() {
-    return context_.agreed.find(slot_.key()) != nullptr;
+    return context_.agreed_copy.find(slot_.key()) != nullptr;
 }
 
-net::task<field_source> raft_backend::read(consistency_level /*wanted*/, net::monotonic_time deadline) {
-    co_await catch_up(deadline);
+net::task<field_source> raft_backend::read(field_call call) {
+    const net::monotonic_time deadline = call.deadline;
+    if (call.wanted.is_local()) {
+        if (call.token != nullptr) {
+            throw refusal(errc::invalid_options, "a token does not name the commits of a consensus field: "
+                                                 "leave the level out, and the read sees all of them");
+        }
+        const result<> held =
+            co_await context_.group.catch_up(call_options(call.wanted, context_.time_left(deadline)));
+        if (!held) {
+            throw refusal(errc::unavailable, voters_in(context_.group) == 0 ? not_in_group : held.reason);
+        }
+        co_return committed_value();
+    }
+    co_await until_enough_voters(deadline);
+    const result<> fresh = co_await context_.group.catch_up(context_.time_left(deadline));
+    if (!fresh) {
+        throw refusal(fresh.error, fresh.reason);
+    }
     co_return committed_value();
+}
+
+write_times raft_backend::times() const {
+    const raft::kv_value* const found = context_.agreed_copy.find(slot_.key());
+    return found != nullptr ? decode_agreed(found->text).times : write_times();
 }
 
 std::vector<node_id> raft_backend::replicas() const {
@@ -159,13 +147,6 @@ net::task<> raft_backend::until_enough_voters(net::monotonic_time deadline) {
     }
 }
 
-net::task<> raft_backend::catch_up(net::monotonic_time deadline) {
-    if (!has_enough_voters()) {
-        co_await until_enough_voters(deadline);
-    }
-    co_await or_refuse(or_throw(context_.group.catch_up(context_.time_left(deadline))));
-}
-
 // --- Updates.
 
 crdt::timestamp raft_backend::stamp() {
@@ -176,199 +157,283 @@ crdt::timestamp raft_backend::stamp() {
     return stamp_;
 }
 
-std::vector<std::byte> raft_backend::write_command_for(field_operation& change,
-                                                       std::optional<encoded_state>& state) {
-    const field_source source = committed_value();
-    // Each committed state is derived from the one before it, so all nodes can write as the same replica.
-    encoded_state next = change.apply_to_raft(state ? encoded_view(*state) : source.bytes, {0, writer_});
-    if (field_.cells->is_empty(next)) {
-        next.clear();
+void raft_backend::apply(field_operation& change, draft& target) {
+    const agreed_field& before = target.field;
+    stamp_ = before.stamp;
+    agreed_field next{.type = context_.store.version_of(*field_.stored),
+                      .writer = before.state.empty() ? context_.next_writer() : before.writer,
+                      .times = before.times,
+                      .is_deadline_chosen = before.is_deadline_chosen};
+    const encoded_value present = change.is_removal() ? encoded_value() : latest_state(before);
+    const encoded_state state = change.apply_to_raft(view_of(present), {0, next.writer});
+    if (field_.cells->is_empty(state)) {
+        target = {{}, expiry::never(), true};
+        return;
     }
-    const std::uint64_t type = context_.store.version_of(*field_.stored);
-    encoded_view written = next;
-    encoded_value previous;
-    if (type != field_.stored->id() && !next.empty()) {
-        previous = field_.values.conversion->down_exactly(text_of(next));
-        written = view_of(previous);
+    next.state = next.type == field_.stored->id() ? encoded_value(text_of(state))
+                                                  : field_.values.conversion->down_exactly(text_of(state));
+    if (!change.is_modification && next.type == before.type && next.state == before.state) {
+        return;
     }
+    next.stamp = stamp_;
+    const std::optional<std::chrono::milliseconds> ttl = field_.declared.ttl();
+    const bool sets_deadline = change.is_modification && (ttl || !before.is_deadline_chosen);
     if (change.is_modification) {
-        write_time_ = context_.next_write_time();
+        next.times.record(slot_.node(), context_.next_write_time());
+        next.is_deadline_chosen = !sets_deadline;
     }
-    const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    std::vector<std::byte> command = raft_fields::encode(
-        write_command{slot_.key(), slot_.node(), source.at.number, static_cast<std::uint64_t>(ttl.count()),
-                      type, written, stamp_, patience_in(context_.group), writer_, write_time_});
-    state = std::move(next);
-    return command;
-}
-
-net::task<> raft_backend::begin_commit(waiting_update* first) {
-    const auto shared = std::make_shared<shared_commit>();
-    std::optional<encoded_state> state;
-    // The first attempt saves a round trip by assuming that this node's copy is up to date.
-    try {
-        const raft_field* const found = context_.agreed.find(slot_.key());
-        stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
-        writer_ = found != nullptr ? found->writer : context_.next_writer();
-        last_times_ = found != nullptr ? found->times : write_times();
-        write_time_ = 0;
-        shared->command = write_command_for(*first->change, state);
-    } catch (...) {
-        if (first->number <= caught_up_for_) {
-            throw;
-        }
+    const std::size_t bytes = next.state.size() + crdt::encode(next.times).size() + 4 * slot_.key().size();
+    if (bytes + transaction_overhead > raft::command_bytes_max) {
+        throw refusal(errc::limit_exceeded,
+                      fmt::format("expected a state that fits into a command of {} bytes, found {} bytes",
+                                  raft::command_bytes_max, next.state.size()));
     }
-    if (shared->command.empty()) {
-        // The function has refused a value that may be outdated.
-        const std::uint64_t last = queue_.last_number;
-        co_await catch_up(first->deadline);
-        caught_up_for_ = last;
-        co_return;
-    }
-    first->join(shared);
-    if (context_.tasks != nullptr) {
-        add_successors(shared, std::move(state));
-    }
-    const net::nanoseconds timeout = context_.time_left(shared->deadline);
-    if (shared->updates.size() > 1) {
-        // The proposal must survive the cancellation of any one update.
-        context_.tasks->spawn(shared_commit::run(shared, context_.group, timeout));
-    } else {
-        auto sent = co_await context_.group.propose(std::move(shared->command), timeout);
-        shared->sent = std::move(sent);
+    target.field = std::move(next);
+    target.is_changed = true;
+    if (sets_deadline) {
+        target.ends = ttl ? expiry::after(*ttl) : expiry::never();
     }
 }
 
-void raft_backend::add_successors(const std::shared_ptr<shared_commit>& shared,
-                                  std::optional<encoded_state> state) {
-    std::size_t bytes = shared->command.size();
-    for (auto next = std::next(queue_.waiting.begin()); next != queue_.waiting.end(); ++next) {
-        waiting_update& update = **next;
-        bytes += shared->command.size();
-        // A value that follows a removal needs a command of its own, or it would inherit the deadline.
-        if (bytes > shared_bytes_max || shared->updates.size() == shared_updates_max ||
-            (state->empty() && has_value()) || context_.loop.now() >= update.deadline) {
-            return;
-        }
-        std::exception_ptr failure;
-        try {
-            std::vector<std::byte> command = write_command_for(*update.change, state);
-            if (command.size() > raft::command_bytes_max) {
-                return; // this update will be rejected on its own
-            }
-            shared->command = std::move(command);
-        } catch (...) {
-            failure = std::current_exception();
-        }
-        update.join(shared, std::move(failure));
-    }
+tier_backend::pending_update raft_backend::update(field_operation& change, const field_call& call) {
+    return commit_operation(&change, call);
 }
 
-net::task<bool> raft_backend::wait_in_line(waiting_update* own) {
-    net::event_timer timer(context_.loop, own->changed);
-    timer.set(own->deadline);
-    while (!own->can_proceed()) {
-        // A commit that times out at the same moment has the more precise outcome.
-        if (context_.loop.now() >= own->deadline &&
-            !(own->commit && own->commit->deadline == own->deadline)) {
-            co_return false;
-        }
-        own->changed.reset();
-        co_await own->changed.wait();
-    }
-    co_return true;
-}
-
-net::task<result<raft::log_index>> raft_backend::until_accepted(field_operation* change,
-                                                                net::monotonic_time deadline) {
-    waiting_update own(queue_, change, deadline);
-    for (;;) {
-        if (!own.can_proceed()) {
-            const bool is_in_time = co_await wait_in_line(&own);
-            if (!is_in_time && own.commit && !own.failure) {
-                co_return result<>::unknown(net::errc::timed_out,
-                                            "timed out: the update is not committed yet");
-            }
-            if (!is_in_time) {
-                throw refusal(errc::busy, "earlier updates of this field have not ended in time");
-            }
-        }
-        if (!own.commit) {
-            if (!has_enough_voters()) {
-                co_await until_enough_voters(deadline);
-            }
-            co_await begin_commit(&own);
-            continue;
-        }
-        const std::shared_ptr<shared_commit> ended = std::exchange(own.commit, nullptr);
-        const result<raft::receipt>& sent = *ended->sent;
-        if (!sent) {
-            co_return result<>{own.failure ? outcome::rejected : sent.outcome, sent.error, sent.reason};
-        }
-        const verdict found = raft_fields::verdict_of(sent);
-        if (found == verdict::accepted) {
-            if (own.failure) {
-                std::rethrow_exception(own.failure);
-            }
-            co_return result<raft::log_index>::ok(sent.value.index);
-        }
-        if (context_.loop.now() >= deadline) {
-            throw refusal(errc::conflict, "other nodes kept changing the field");
-        }
-        if (found != verdict::outdated && own.can_proceed()) {
-            co_await net::sleep_for(turn_poll);
-        }
-    }
-}
-
-net::task<result<>> raft_backend::commit(field_operation* change, consistency_level wanted,
-                                         net::monotonic_time deadline) {
-    const result<raft::log_index> accepted = co_await until_accepted(change, deadline);
-    if (accepted && change->is_modification && field_.declared.durability() == durability_level::replicated &&
+net::task<result<>> raft_backend::commit_operation(field_operation* change, field_call call) {
+    const step work = [this, change](draft& target) {
+        apply(*change, target);
+    };
+    const result<raft::operation_id> status = co_await submit(work, call);
+    change->proposal = status.value;
+    if (status && change->is_modification && field_.declared.durability() == durability_level::replicated &&
         voters_in(context_.group) / 2 < field_.declared.factor() / 2) {
         co_return too_few_members();
     }
-    if (!accepted || wanted.is_local()) {
-        co_return accepted;
-    }
-    co_return co_await context_.commits.until_applied(accepted.value, wanted, context_.time_left(deadline));
-}
-
-// --- Times and deadlines.
-
-write_times raft_backend::times() const {
-    const raft_field* const found = context_.agreed.find(slot_.key());
-    return found != nullptr ? found->times : last_times_;
-}
-
-net::task<> raft_backend::add_times(write_times added, net::monotonic_time deadline) {
-    // The update of another field awaits this, and must not be held up for long on a node that is cut off.
-    if (context_.group.status().leader.node != 0) {
-        std::vector<std::byte> command = raft_fields::encode(times_command{slot_.key(), std::move(added)});
-        [[maybe_unused]] const auto sent =
-            co_await context_.group.propose(std::move(command), context_.time_left(deadline));
-    }
+    co_return status;
 }
 
 net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                   consistency_level wanted, net::monotonic_time deadline) {
-    co_await until_enough_voters(deadline);
-    const expire_command expiry{
-        slot_.key(), time ? std::max<std::uint64_t>(static_cast<std::uint64_t>(time->count()), 1) : 0};
-    std::vector<std::byte> command = raft_fields::encode(expiry);
-    const auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
-    if (!sent || raft_fields::verdict_of(sent) == verdict::empty) {
-        co_return result<bool>(sent, false);
+                                                   field_call call) {
+    const expiry ends = time ? expiry::after(std::max(*time, std::chrono::microseconds(1))) : expiry::never();
+    bool exists = false;
+    const step work = [&](draft& target) {
+        exists = !target.field.state.empty();
+        if (exists) {
+            target.field.is_deadline_chosen = target.is_changed = true;
+            target.ends = ends;
+        }
+    };
+    const result<> status = co_await submit(work, call);
+    co_return result<bool>(status, exists && status.outcome != outcome::rejected);
+}
+
+bool raft_backend::meets(const consistency_level& wanted) const noexcept {
+    using kind = consistency_level::kind;
+    return (wanted.which() == kind::local || wanted.which() == kind::majority) &&
+           (!wanted.is_durable() || context_.group.is_durable());
+}
+
+// --- Commits.
+
+void raft_backend::waiting_update::end(result<raft::operation_id> found) {
+    if (work) {
+        work = nullptr;
+        status = std::move(found);
+        if (failure && !status) {
+            status = result<>::rejected(status.error, status.reason);
+        }
+        has_ended.set();
     }
-    if (raft_fields::verdict_of(sent) != verdict::accepted) {
-        throw refusal(errc::invalid_request, "the fields' group cannot read the deadline");
+}
+
+net::task<result<raft::operation_id>> raft_backend::submit(step work, field_call call) {
+    if (!meets(call.wanted)) {
+        throw refusal(errc::invalid_options, "a commit has a majority of the voters, and is durable only "
+                                             "with a directory: leave the level out");
     }
-    if (wanted.is_local()) {
-        co_return result<bool>::ok(true);
+    co_await until_enough_voters(call.deadline);
+    if (context_.tasks == nullptr) {
+        throw refusal(errc::not_ready, "this node is not running: await node::run() beside this task");
     }
-    const auto applied =
-        co_await context_.commits.until_applied(sent.value.index, wanted, context_.time_left(deadline));
-    co_return result<bool>(applied, true);
+    const std::shared_ptr<waiting_update> own = waiting_.emplace_back(std::make_shared<waiting_update>());
+    own->deadline = call.deadline;
+    own->work = std::move(work);
+    const scope_exit leave([&own] { own->work = nullptr; });
+    // The commits run in a task of their own, so that the cancellation of one update does not harm the others.
+    if (!is_running_) {
+        context_.tasks->spawn(run(context_.slots.at(slot_.key()).lock(), this));
+        is_running_ = true;
+    }
+    net::event_timer timer(context_.loop, own->has_ended);
+    timer.set(call.deadline);
+    do {
+        co_await own->has_ended.wait();
+        own->has_ended.reset();
+    } while (own->work && own->is_sent);
+    if (own->work) {
+        throw refusal(errc::busy, "other updates of this field have not ended in time");
+    }
+    if (own->status && own->failure) {
+        std::rethrow_exception(own->failure);
+    }
+    co_return own->status;
+}
+
+net::task<> raft_backend::run([[maybe_unused]] std::shared_ptr<field_slot> slot, raft_backend* self) {
+    const scope_exit at_end([self] {
+        self->is_running_ = false;
+        for (const auto& each : std::exchange(self->waiting_, {})) {
+            each->end(result<>{each->is_sent ? outcome::unknown : outcome::rejected, errc::unavailable,
+                               "this node is stopping"});
+        }
+    });
+    const auto drop_ended = [self] {
+        const net::monotonic_time now = self->context_.loop.now();
+        self->waiting_.remove_if([now](const auto& each) { return !each->work || each->deadline <= now; });
+        return self->waiting_.empty();
+    };
+    for (bool has_won = true; !drop_ended();) {
+        if (!has_won || !self->oldest_claim().empty()) {
+            const net::monotonic_time latest =
+                std::ranges::max(self->waiting_, {}, &waiting_update::deadline)->deadline;
+            co_await self->claim(latest);
+        }
+        if (!drop_ended()) {
+            has_won = co_await self->attempt();
+        }
+    }
+}
+
+raft::kv::transaction raft_backend::prepare(update_list& batch) {
+    // The first attempt saves a round trip by assuming that this node's copy is up to date.
+    const std::string& key = slot_.key();
+    const raft::kv::item before = context_.agreed_copy.item_of(key, context_.agreed_copy.records().find(key));
+    draft next{before.revision != raft::kv::absent ? decode_agreed(before.value) : agreed_field(),
+               std::nullopt};
+    std::size_t bytes = 0;
+    for (const auto& each : waiting_) {
+        if (bytes > shared_bytes_max || batch.size() == shared_updates_max) {
+            break;
+        }
+        batch.push_back(each);
+        each->is_sent = true;
+        each->failure = nullptr;
+        try {
+            // An earlier function may have cancelled this update.
+            if (each->work) {
+                each->work(next);
+            }
+        } catch (...) {
+            each->failure = std::current_exception();
+        }
+        bytes += next.field.state.size();
+    }
+    raft::kv::transaction steps;
+    steps.expect(key, before.revision);
+    if (next.is_changed && next.field.state.empty()) {
+        steps.remove(key);
+    } else if (next.is_changed) {
+        const std::vector<std::byte> value = crdt::encode(next.field);
+        next.ends ? steps.put(key, text_of(value), *next.ends) : steps.put(key, text_of(value));
+    }
+    if (const std::string own = own_claim(); context_.agreed_copy.find(own) != nullptr) {
+        steps.remove(own).remove(claim_marker());
+    } else {
+        steps.expect(claim_marker(), raft::kv::absent);
+    }
+    return steps;
+}
+
+net::task<bool> raft_backend::attempt() {
+    update_list batch;
+    const raft::kv::transaction steps = prepare(batch);
+    // Only a call that has returned knows the id of its proposal. So each call ends at the earliest deadline.
+    const auto earliest = [&batch] {
+        return std::ranges::min(batch, {}, &waiting_update::deadline)->deadline;
+    };
+    net::monotonic_time until = earliest();
+    result<raft::kv::receipt> sent = co_await context_.agreed.commit(steps, context_.time_left(until));
+    const raft::operation_id id = sent.value.id;
+    for (bool is_resolved = false;; is_resolved = true) {
+        const net::monotonic_time now = context_.loop.now();
+        const bool is_unknown = sent.outcome == outcome::unknown;
+        const bool has_lost = sent.error == errc::conflict;
+        const bool can_go_on = has_lost || (!sent && (now >= until || (is_resolved && !is_unknown)));
+        for (const auto& each : batch) {
+            each->is_sent = is_unknown;
+            if (has_lost && now >= each->deadline) {
+                each->end(result<>::rejected(errc::conflict, "other nodes kept changing the field"));
+            } else if (!can_go_on || now >= each->deadline) {
+                each->end({sent, is_unknown ? id : raft::operation_id()});
+            }
+        }
+        batch.remove_if([](const auto& each) { return !each->work; });
+        if (!is_unknown || batch.empty()) {
+            co_return !has_lost;
+        }
+        until = earliest();
+        sent = co_await context_.agreed.resolve(id, context_.time_left(until));
+    }
+}
+
+// --- Claims.
+
+std::string raft_backend::claim_prefix() const {
+    // No key of a field begins like this. The length keeps the claims of longer keys out.
+    return fmt::format("?{}:{}", slot_.key().size(), slot_.key());
+}
+
+std::string raft_backend::claim_marker() const {
+    return "!" + slot_.key();
+}
+
+std::string raft_backend::own_claim() const {
+    return fmt::format("{}{}", claim_prefix(), slot_.node());
+}
+
+std::string raft_backend::oldest_claim() const {
+    const std::string prefix = claim_prefix();
+    const auto& records = context_.agreed_copy.records();
+    std::string key;
+    raft::log_index oldest;
+    for (auto each = records.lower_bound(prefix); each != records.end() && each->first.starts_with(prefix);
+         ++each) {
+        if (key.empty() || each->second.revision < oldest) {
+            key = each->first;
+            oldest = each->second.revision;
+        }
+    }
+    return key;
+}
+
+net::task<> raft_backend::claim(net::monotonic_time deadline) {
+    const std::string own = own_claim();
+    net::event changed;
+    const auto wake = [&changed](auto&&... /*events*/) {
+        changed.set();
+    };
+    const subscription claims = context_.agreed.on_change_prefix(claim_prefix(), wake, wake);
+    net::event_timer timer(context_.loop, changed);
+    // A node that is cut off sees no claim end. Its commit then finds out why.
+    const raft::consensus* const core = context_.group.core();
+    const net::nanoseconds round_trips = core != nullptr ? core->election_timeout() : net::nanoseconds(0);
+    const std::chrono::milliseconds length =
+        std::max(claim_length_min, std::chrono::ceil<std::chrono::milliseconds>(round_trips));
+    deadline = std::min(deadline, net::later(context_.loop.now(), 4 * length));
+    timer.set(deadline);
+    while (oldest_claim() != own && context_.loop.now() < deadline) {
+        if (context_.agreed_copy.find(own) != nullptr) {
+            changed.reset();
+            co_await changed.wait();
+            continue;
+        }
+        raft::kv::transaction steps;
+        steps.put(own, {}, expiry::after(length)).put(claim_marker(), {}, expiry::after(length));
+        const result<> sent = co_await context_.agreed.commit(steps, context_.time_left(deadline));
+        if (!sent) {
+            break;
+        }
+    }
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -4,7 +4,21 @@
 
 #include <fmt/format.h>
 
+#include <array>
+
 namespace phoenix::replication::agents::detail {
+
+namespace {
+
+/// Returns a level without durable(), which is only for writes.
+[[nodiscard]] consistency_level for_reading(const consistency_level& wanted) noexcept {
+    const std::array by_kind{consistency_level::local, consistency_level::nodes(wanted.node_count()),
+                             consistency_level::others(wanted.node_count()), consistency_level::majority,
+                             consistency_level::all};
+    return by_kind[static_cast<std::size_t>(wanted.which())];
+}
+
+} // namespace
 
 consistency_level store_backend::promised_level() const noexcept {
     const policy& rules = field_.declared;
@@ -15,72 +29,88 @@ consistency_level store_backend::promised_level() const noexcept {
                                                         : consistency_level::local;
 }
 
-bool store_backend::apply(field_operation& change, consistency_level promised, bool is_awaited) {
+bool store_backend::apply(field_operation& change, write_time time, bool is_awaited) {
+    cell_.refresh();
+    const consistency_level promised = promised_level();
     object_store& store = *cell_.store();
-    if (promised.is_durable() && !cell_.has_disk()) {
+    if (promised.is_durable() && !context_.has_disk) {
         throw refusal(errc::invalid_options, "the tier persistent needs a disk: set node_options::directory");
     }
     if (promised.is_durable() && store.is_disk_full()) {
         throw refusal(errc::storage_full,
                       fmt::format("the disk of node {} is full or has failed", store.self().node));
     }
-    check_memory(store, &change);
-    return cell_.apply(change, is_awaited);
+    return cell_.apply(change, time, is_awaited);
 }
 
-tier_backend::pending_update store_backend::update(field_operation& change, consistency_level wanted,
-                                                   net::monotonic_time deadline) {
-    if (!cell_.can_change_now()) {
-        return apply_when_possible(&change, wanted, deadline, false);
+bool store_backend::apply_own(field_operation& change, bool is_awaited) {
+    check_memory(*cell_.store(), &change);
+    return apply(change, {slot_.node(), context_.next_write_time()}, is_awaited);
+}
+
+tier_backend::pending_update store_backend::update(field_operation& change, const field_call& call) {
+    if (!cell_.is_changed_here() || call.token != nullptr) {
+        return apply_anywhere(&change, call, false);
     }
-    cell_.refresh();
-    const consistency_level promised = promised_level();
-    const bool is_awaited = !promised.is_local() || !wanted.is_local();
-    const bool has_own_delta = apply(change, promised, is_awaited);
-    if (!change.is_modification && !wanted.is_local()) {
-        return apply_again(&change, wanted, deadline);
-    }
-    if (is_awaited) {
-        return confirm(cell_.home().receipt(), has_own_delta, promised, wanted, deadline);
+    const bool is_awaited = !promised_level().is_local() || !call.wanted.is_local();
+    const bool has_own_delta = apply_own(change, is_awaited);
+    if (!change.is_modification && !call.wanted.is_local()) {
+        return apply_again(&change, call);
     }
     // A receipt would close a batch for each update.
-    cell_.note_write({});
-    return std::nullopt;
+    return is_awaited ? pending_update(confirm({cell_.home().receipt(), has_own_delta}, call)) : std::nullopt;
 }
 
-net::task<result<>> store_backend::apply_when_possible(field_operation* change, consistency_level wanted,
-                                                       net::monotonic_time deadline, bool is_fresh) {
-    const consistency_level promised = promised_level();
-    bool has_own_delta = false;
-    const std::function<void()> step = [&] {
-        has_own_delta = apply(*change, promised, true);
-    };
-    const result<write_receipt> applied = co_await cell_.change(step, deadline);
+net::task<result<>> store_backend::apply_anywhere(field_operation* change, field_call call, bool is_fresh) {
+    const causal_token awaited = call.token != nullptr ? *call.token : causal_token();
+    if (call.token != nullptr && cell_.is_changed_here()) {
+        const result<> reached = co_await cell_.home().reach(awaited, call.deadline);
+        if (!reached) {
+            co_return reached;
+        }
+    }
+    result<sent_update> applied;
+    if (cell_.is_changed_here()) {
+        applied.value.has_own_delta = apply_own(*change, true);
+        applied.value.receipt = cell_.home().receipt();
+    } else {
+        applied = co_await cell_.send(change, awaited, call.deadline);
+    }
     if (!applied) {
         co_return applied;
     }
-    if (!change->is_modification && !wanted.is_local() && !is_fresh) {
-        co_return co_await apply_again(change, wanted, deadline);
+    if (!change->is_modification && !call.wanted.is_local() && !is_fresh) {
+        co_return co_await apply_again(change, call);
     }
-    co_return co_await confirm(applied.value, has_own_delta, promised, wanted, deadline);
+    co_return co_await confirm(applied.value, call);
 }
 
-net::task<result<>> store_backend::apply_again(field_operation* change, consistency_level wanted,
-                                               net::monotonic_time deadline) {
-    co_await cell_.until_loaded(deadline, wanted);
-    co_return co_await apply_when_possible(change, wanted, deadline, true);
+net::task<result<>> store_backend::apply_again(field_operation* change, field_call call) {
+    const field_call reading{for_reading(call.wanted), call.deadline, call.token};
+    co_await cell_.until_loaded(reading);
+    co_return co_await apply_anywhere(change, call, true);
 }
 
-net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_delta,
-                                           consistency_level promised, consistency_level wanted,
-                                           net::monotonic_time deadline) {
+net::task<result<>> store_backend::confirm(sent_update sent, field_call call) {
+    const write_receipt& written = sent.receipt;
+    if (call.token != nullptr) {
+        try {
+            // The receipt of an ordinary object names nothing. Without a token, token() throws the reason.
+            call.token->merge(cell_.home().space() != nullptr && written.token ? *written.token
+                                                                               : cell_.home().token());
+        } catch (const std::system_error& e) {
+            co_return result<>::unconfirmed(e.code(), e.what());
+        }
+    }
+    const consistency_level promised = promised_level();
     result<> found;
     const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
     if (!promised.is_local()) {
         const std::size_t present = context_.at_most_members(disks);
         const consistency_level possible =
             present < disks ? consistency_level::nodes(present).durable() : promised;
-        found = co_await cell_.home().acknowledge(*field_.stored, written, has_own_delta, possible, deadline);
+        found = co_await cell_.home().acknowledge(*field_.stored, written, sent.has_own_delta, possible,
+                                                  call.deadline);
         if (found && present < disks) {
             found = too_few_members();
         }
@@ -89,31 +119,27 @@ net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_d
         found =
             result<>::unconfirmed(errc::not_durable, fmt::format("expected the update on {} disk{}; {}",
                                                                  disks, disks == 1 ? "" : "s", found.reason));
-    } else if (!wanted.is_local()) {
-        found = co_await cell_.home().acknowledge(*field_.stored, written, has_own_delta, wanted, deadline);
+    } else if (!call.wanted.is_local()) {
+        found = co_await cell_.home().acknowledge(*field_.stored, written, sent.has_own_delta, call.wanted,
+                                                  call.deadline);
     }
-    // Only now, so that the caller's token() names it whatever other users of the agent have done meanwhile.
-    cell_.note_write(written);
     co_return found;
 }
 
 net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                    consistency_level wanted, net::monotonic_time deadline) {
+                                                    field_call call) {
     if (!field_.stored->is_expirable()) {
         throw refusal(
             errc::unsupported_type,
             "a deadline needs a plain value or a removable CRDT, such as counter, set or map, but no record");
     }
-    co_await cell_.until_loaded(deadline);
-    if (!cell_.has_value()) {
-        co_return result<bool>::ok(false);
-    }
-    field_amendment change(slot_, {.deadline = cell_.chosen_deadline(time)});
+    field_expiry change(slot_, cell_.chosen_deadline(time));
     result<> status;
-    if (pending_update pending = update(change, wanted, deadline)) {
+    if (pending_update pending = update(change, call)) {
         status = co_await std::move(*pending);
     }
-    co_return result<bool>(std::move(status), change.was_applied());
+    const bool has_value = status.outcome != outcome::rejected && change.is_modification;
+    co_return result<bool>(std::move(status), has_value);
 }
 
 std::optional<field_source> store_backend::held() {
@@ -122,10 +148,6 @@ std::optional<field_source> store_backend::held() {
         return std::nullopt;
     }
     return cell_.stored_value();
-}
-
-net::task<> store_backend::until_held(net::monotonic_time deadline) {
-    return cell_.until_loaded(deadline);
 }
 
 bool store_backend::has_value() {
@@ -137,10 +159,10 @@ std::optional<field_source> store_backend::try_read() {
     return cell_.is_here() ? held() : std::nullopt;
 }
 
-net::task<field_source> store_backend::read(consistency_level wanted, net::monotonic_time deadline) {
+net::task<field_source> store_backend::read(field_call call) {
     // The node may begin to load again during any wait.
     do {
-        co_await cell_.until_loaded(deadline, wanted);
+        co_await cell_.until_loaded(call);
     } while (context_.host.is_loading());
     co_return cell_.stored_value();
 }
@@ -152,14 +174,6 @@ std::vector<node_id> store_backend::replicas() const {
 write_times store_backend::times() const {
     const stored_object* const object = cell_.object();
     return object != nullptr ? field_.cells->times(*object).live() : write_times();
-}
-
-net::task<> store_backend::add_times(write_times added, net::monotonic_time deadline) {
-    field_amendment change(slot_, {.times = std::move(added)});
-    const std::function<void()> step = [&] {
-        cell_.apply(change, false);
-    };
-    [[maybe_unused]] const auto applied = co_await cell_.change(step, deadline);
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -13,34 +13,31 @@ public:
 
     [[nodiscard]] field_cell& cell() noexcept { return cell_; }
 
-    pending_update update(field_operation& change, consistency_level wanted,
-                          net::monotonic_time deadline) override;
+    /// Changes a cell that is here, for this node or for another one. Returns the result of field_cell::apply().
+    [[nodiscard]] bool apply(field_operation& change, write_time time, bool is_awaited);
+
+    pending_update update(field_operation& change, const field_call& call) override;
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                         consistency_level wanted, net::monotonic_time deadline) override;
+                                         field_call call) override;
     std::optional<field_source> held() override;
-    net::task<> until_held(net::monotonic_time deadline) override;
     bool has_value() override;
     std::optional<field_source> try_read() override;
-    net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
+    net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
     write_times times() const override;
-    net::task<> add_times(write_times added, net::monotonic_time deadline) override;
 
 private:
     /// Returns the level at which the policy's durability is met.
     [[nodiscard]] consistency_level promised_level() const noexcept;
-    /// Changes a cell that is here. Returns the result of field_cell::apply().
-    [[nodiscard]] bool apply(field_operation& change, consistency_level promised, bool is_awaited);
-    /// `is_fresh` is true if the cell has been read at the level `wanted`.
-    [[nodiscard]] net::task<result<>> apply_when_possible(field_operation* change, consistency_level wanted,
-                                                          net::monotonic_time deadline, bool is_fresh);
+    /// Like apply(), for an update of this node.
+    [[nodiscard]] bool apply_own(field_operation& change, bool is_awaited);
+    /// Applies an update here, or has a replica apply it. `is_fresh` is true if the cell has been read at the level.
+    [[nodiscard]] net::task<result<>> apply_anywhere(field_operation* change, field_call call, bool is_fresh);
     /// Repeats an update that has changed nothing, on a value that meets its level. On a stale one, the update may
     /// wrongly have found its work done.
-    [[nodiscard]] net::task<result<>> apply_again(field_operation* change, consistency_level wanted,
-                                                  net::monotonic_time deadline);
-    [[nodiscard]] net::task<result<>> confirm(write_receipt written, bool has_own_delta,
-                                              consistency_level promised, consistency_level wanted,
-                                              net::monotonic_time deadline);
+    [[nodiscard]] net::task<result<>> apply_again(field_operation* change, field_call call);
+    /// Waits for the policy's disks and for the level, and extends the token.
+    [[nodiscard]] net::task<result<>> confirm(sent_update sent, field_call call);
 
     field_cell cell_;
 };

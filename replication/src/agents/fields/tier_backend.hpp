@@ -7,6 +7,13 @@
 
 namespace phoenix::replication::agents::detail {
 
+/// The call_options of a call that has begun.
+struct field_call {
+    consistency_level wanted;
+    net::monotonic_time deadline;
+    causal_token* token = nullptr;
+};
+
 class tier_backend {
 public:
     /// Empty if an update has succeeded without waiting. A coroutine would cost more than the rest of such an update.
@@ -20,19 +27,14 @@ public:
     virtual ~tier_backend() = default;
 
     /// `change` must outlive the task.
-    [[nodiscard]] virtual pending_update update(field_operation& change, consistency_level wanted,
-                                                net::monotonic_time deadline) = 0;
+    [[nodiscard]] virtual pending_update update(field_operation& change, const field_call& call) = 0;
 
     /// See field_slot::expire_after().
     [[nodiscard]] virtual net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                                               consistency_level wanted,
-                                                               net::monotonic_time deadline) = 0;
+                                                               field_call call) = 0;
 
-    /// Returns the value that this node holds, without asking other nodes; nothing if until_held() must be awaited.
+    /// Returns the value that this node holds, without asking other nodes; nothing if read() must be awaited.
     [[nodiscard]] virtual std::optional<field_source> held() = 0;
-
-    /// Also fetches the present value, if only other nodes keep it.
-    [[nodiscard]] virtual net::task<> until_held(net::monotonic_time /*deadline*/) { co_return; }
 
     /// True if this node holds a value, and the tier is not `cache`.
     [[nodiscard]] virtual bool has_value() = 0;
@@ -40,22 +42,14 @@ public:
     /// Returns the result of read() at the level `local`, if that needs no waiting.
     [[nodiscard]] virtual std::optional<field_source> try_read() = 0;
 
-    /// Returns a value that keeps the tier's promise, and meets the level.
-    [[nodiscard]] virtual net::task<field_source> read(consistency_level wanted,
-                                                       net::monotonic_time deadline) = 0;
+    /// Returns a value that meets the level.
+    [[nodiscard]] virtual net::task<field_source> read(field_call call) = 0;
 
     /// See field_base::replicas().
     [[nodiscard]] virtual std::vector<node_id> replicas() const = 0;
 
-    // --- Only the shared tiers keep the times of writes.
-
-    /// Returns them as of the last read or update, even if that has emptied the field.
+    /// Returns the times of the field's writes, as of the last read. Only the shared tiers keep them.
     [[nodiscard]] virtual write_times times() const { return {}; }
-
-    /// Tries to add times to a field that has a value. Its deadline stays.
-    [[nodiscard]] virtual net::task<> add_times(write_times /*added*/, net::monotonic_time /*deadline*/) {
-        co_return;
-    }
 
 protected:
     /// Refuses to add data while the memory is full.

@@ -202,7 +202,36 @@ decide_between(std::span<const register_write> writes, const value_rules& rules,
     return {.name = {}, .decide = {}, .plan = rules.strategy.plan};
 }
 
+void check_numbers(const crdt::conflict::value& held, const crdt::conflict::detail::merge_plan* plan,
+                   const std::string* key) {
+    using kind = crdt::conflict::value::kind;
+    if (plan == nullptr || !plan->kinds.contains(held.what())) {
+        return;
+    }
+    if (key != nullptr && !plan->counts_under_keys &&
+        (held.what() == kind::integer || held.what() == kind::real)) {
+        throw refusal(errc::invalid_request,
+                      "expected a rule for the number under the key \"" + *key +
+                          "\": name counter_merge() or last_writer() for it in map_merge()");
+    }
+    for (const auto& [name, inner] : crdt::conflict::detail::entries_of(&held)) {
+        const auto own = plan->by_key.find(name);
+        check_numbers(inner,
+                      own != plan->by_key.end() ? own->second.plan.get()
+                      : plan->otherwise         ? plan->otherwise->plan.get()
+                                                : plan,
+                      &name);
+    }
+}
+
 } // namespace
+
+void refuse_unnamed_numbers(std::string_view bytes, const value_rules& rules) {
+    if (!rules.strategy.plan->to_value) {
+        check_numbers(crdt::conflict::detail::value_from<crdt::conflict::value>(bytes),
+                      rules.strategy.plan.get(), nullptr);
+    }
+}
 
 void value_version::write(crdt::byte_writer& out) const {
     out.write_varint(writer);

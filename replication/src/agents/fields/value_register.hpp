@@ -134,6 +134,10 @@ struct resolved_value {
 /// Converts a write to the previous version. Throws `refusal` if that cannot express it.
 [[nodiscard]] written_value to_previous(written_value latest, const value_rules& rules);
 
+/// Throws `refusal` if a merged value has a number under a key for which the strategy names no rule. Such a number may
+/// be a count, whose changes must add up, or a size or an id, whose changes must not.
+void refuse_unnamed_numbers(std::string_view bytes, const value_rules& rules);
+
 /// Changes `stored` so that it reads as `bytes`, and joins the change into `delta`.
 void assign(merged_value& stored, merged_value& delta, const value_rules& rules, std::string_view key,
             std::string_view bytes, const crdt::replica_id& here, const crdt::timestamp& time);

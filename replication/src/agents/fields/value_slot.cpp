@@ -8,7 +8,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstring>
 #include <iterator>
 #include <tuple>
 
@@ -44,6 +43,16 @@ void refuse_large_value(const object_store& store, const encoded_value& value) {
         return rules.conversion->up(bytes);
     }
     return type == rules.type ? std::optional(encoded_value(bytes)) : std::nullopt;
+}
+
+/// Returns a value as a cache entry, in the version that is in use.
+[[nodiscard]] encoded_value to_entry(std::string_view value, const field_slot& slot) {
+    const value_rules& rules = slot.definition().values;
+    const bool is_previous = slot.writes_previous();
+    crdt::byte_writer type;
+    type.write_fixed64(is_previous ? rules.previous_type : rules.type);
+    encoded_value made(text_of(type.bytes()));
+    return is_previous ? made.append(rules.conversion->down_exactly(value)) : made.append(value);
 }
 
 /// Returns the written_value::type for a shape. It stays the same if structs are renamed or gain members.
@@ -129,11 +138,11 @@ std::string_view any_value_slot::any_operation::rewrite_validly(const std::optio
 }
 
 template <class Register>
-written_value any_value_slot::any_operation::replace(const Register& stored) {
+written_value any_value_slot::any_operation::replace(const Register& stored, node_id writer) {
     const value_rules& rules = slot_.definition().values;
     if (is_blind() && stored.size() <= 1 && rules.kind == conflict_strategy::last_writer &&
         !rules.conversion) {
-        return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
+        return {rules.type, writer, encoded_value(rewrite(std::nullopt)), nullptr};
     }
     resolved_value before = resolve(stored, rules, slot_.key());
     check(before);
@@ -141,11 +150,18 @@ written_value any_value_slot::any_operation::replace(const Register& stored) {
         before.bytes.reset();
     }
     const std::string_view after = rewrite_validly(before.bytes);
-    return in_written_version(next_write(stored, rules, before, slot_.node(), kind(), after), slot_);
+    return in_written_version(next_write(stored, rules, before, writer, kind(), after), slot_);
 }
 
 void any_value_slot::any_operation::apply_to_merged(const cell_change& context) {
     const value_rules& rules = slot_.definition().values;
+    if (is_blind()) {
+        throw refusal(
+            errc::invalid_request,
+            fmt::format("the strategy {} merges changes, so concurrent calls of set() would add up: make "
+                        "the change with update(), or choose last_writer",
+                        rules.strategy.name));
+    }
     const bool exists = context.before != nullptr && !context.before->is_expired(context.now);
     const resolved_value before = exists ? resolve(*context.before, rules) : resolved_value();
     check(before);
@@ -154,6 +170,7 @@ void any_value_slot::any_operation::apply_to_merged(const cell_change& context) 
         return;
     }
     refuse_large_value(context.store, after);
+    refuse_unnamed_numbers(after, rules);
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<merged_value>>(slot_.key(), [&](const cell<merged_value>::editor& target) {
         target.change(context.now, context.deadline, context.time,
@@ -170,8 +187,9 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
         context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
-    written_value next = found != nullptr && context.now < found->deadline() ? replace(found->state())
-                                                                             : replace(value_register());
+    written_value next = found != nullptr && context.now < found->deadline()
+                             ? replace(found->state(), context.time.node)
+                             : replace(value_register(), context.time.node);
     if (!is_modification) {
         return;
     }
@@ -188,7 +206,7 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
 encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
                                                            const crdt::replica_id& writer) {
     auto stored = decode_state<value_register>(bytes);
-    written_value next = replace(stored);
+    written_value next = replace(stored, slot_.node());
     if (!is_modification) {
         return {bytes.begin(), bytes.end()};
     }
@@ -200,18 +218,65 @@ encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
 }
 
 encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry) {
-    const value_rules& rules = slot_.definition().values;
-    std::uint64_t type = rules.type;
-    std::string_view value = rewrite(cached_value(entry, rules));
-    encoded_value previous;
-    if (slot_.writes_previous()) {
-        type = rules.previous_type;
-        value = previous = rules.conversion->down_exactly(value);
+    const encoded_value made = to_entry(rewrite(cached_value(entry, slot_.definition().values)), slot_);
+    return {view_of(made).begin(), view_of(made).end()};
+}
+
+bool any_value_slot::any_operation::describe(cell_edit& edit, const cell_base* base) {
+    if (base == nullptr && !is_blind()) {
+        return false;
     }
-    encoded_state made(sizeof(type) + value.size());
-    std::memcpy(made.data(), &type, sizeof(type));
-    std::ranges::copy(std::as_bytes(std::span(value)), made.begin() + sizeof(type));
-    return made;
+    std::string_view after;
+    if (is_blind()) {
+        after = rewrite(std::nullopt);
+    } else {
+        const resolved_value before =
+            base->is_expired ? resolved_value() : resolve(base->cell, slot_.definition().values);
+        check(before);
+        after = rewrite_validly(before.has_expected_type ? before.bytes : std::nullopt);
+    }
+    if (is_modification) {
+        edit = {cell_edit::action::value, {to_entry(after, slot_)}, kind()};
+    }
+    return true;
+}
+
+/// The write of another node. Unless it is blind, that node has checked it against the present state.
+class any_value_slot::received final : public any_operation {
+public:
+    received(any_value_slot& slot, write_kind call, encoded_value value) noexcept
+        : any_operation(slot), kind_(call), value_(std::move(value)) {}
+
+private:
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
+
+    [[nodiscard]] bool is_blind() const noexcept override { return kind_ == write_kind::set; }
+
+    [[nodiscard]] write_kind kind() const noexcept override { return kind_; }
+
+    void check(const resolved_value& before) override {
+        if (kind_ != write_kind::resolve) {
+            any_operation::check(before);
+        }
+    }
+
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+        return value_;
+    }
+
+    write_kind kind_;
+    encoded_value value_;
+};
+
+std::unique_ptr<field_operation> any_value_slot::operation_for(const cell_edit& edit) {
+    std::optional<encoded_value> value;
+    if (edit.what == cell_edit::action::value && edit.parts.size() == 1 && edit.kind <= write_kind::resolve) {
+        value = cached_value(view_of(edit.parts.front()), definition().values);
+    }
+    if (!value) {
+        throw refusal(errc::schema_mismatch, "expected a value of the field's type");
+    }
+    return std::make_unique<received>(*this, edit.kind, *std::move(value));
 }
 
 // --- Reads.
@@ -289,15 +354,14 @@ private:
     std::optional<encoded_value> kept_;
 };
 
-net::task<result<>> any_value_slot::keep(std::uint64_t ticket, std::size_t write, net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local,
-                  timeout);
+net::task<result<raft::operation_id>> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
+                                                           call_options options) {
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), options);
 }
 
-net::task<result<>> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
-                                           net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local,
-                  timeout);
+net::task<result<raft::operation_id>> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
+                                                             const call_options& options) {
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), options);
 }
 
 } // namespace phoenix::replication::agents::detail

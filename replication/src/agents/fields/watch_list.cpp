@@ -7,7 +7,6 @@
 #include "shard/store/change_feed.hpp"
 
 #include <algorithm>
-#include <exception>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
@@ -82,32 +81,6 @@ void watch_list::clear(std::string_view key, bool has_expired) {
 
 void watch_list::add_local(std::string_view key, const void* delta) {
     for_each(key, [&](field_watch& each) { each.add_local(delta); });
-}
-
-void watch_list::written(std::string_view key) {
-    for_each(key, [](field_watch& each) {
-        each.schedule();
-        each.capture();
-    });
-    announce({group_event::kind::written, key});
-}
-
-void watch_list::erasing(std::string_view key, bool has_expired) {
-    clear(key, has_expired);
-    announce({has_expired ? group_event::kind::expiring : group_event::kind::erasing, key});
-}
-
-void watch_list::restoring() {
-    schedule_all();
-    announce({group_event::kind::restoring});
-}
-
-void watch_list::announce(const group_event& event) {
-    if (!group_subscribers_.empty()) {
-        group_subscribers_.call(event, [this](const std::exception_ptr& failure) {
-            changes_.defer([failure] { std::rethrow_exception(failure); });
-        });
-    }
 }
 
 void watch_list::schedule_all() {

@@ -192,12 +192,6 @@ const stored_object& object_store::unpack(std::size_t index) const {
     return working_set_->admit(objects_.at(index));
 }
 
-const stored_object& object_store::lend(std::size_t index) {
-    unpacked_object& object = working_set_->retain(objects_.at(index));
-    object.is_lent_ = true;
-    return object;
-}
-
 void object_store::erase(stored_object& object) noexcept {
     working_set_->erase(object);
     objects_.erase(object);
@@ -632,9 +626,6 @@ void object_store::reserve_pending() {
 
 void object_store::note_pending(stored_object& object) {
     ++pending_changes_;
-    if (!object.is_packed()) {
-        static_cast<unpacked_object&>(object).is_lent_ = false;
-    }
     if (!object.is_pending_) {
         pending_.push_back(object.index_);
         object.is_pending_ = true;

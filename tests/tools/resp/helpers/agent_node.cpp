@@ -37,7 +37,8 @@ struct books {
 };
 
 net::task<> show(std::string name, agents::field<numbers>* entries) {
-    const auto all_read = co_await entries->read(replication::consistency_level::all, 30s);
+    const auto all_read =
+        co_await entries->read(replication::call_options(replication::consistency_level::all, 30s));
     const numbers all = all_read.value_or_throw();
     std::cout << "has " << name;
     for (const std::uint64_t each : all) {
@@ -83,7 +84,8 @@ net::task<> answer(std::string command, replication::node* self, agents::agent<b
         co_await show("disk", &agent->disk);
         co_await show("replicated", &agent->replicated);
     } else if (command == "owner") {
-        const auto name_read = co_await agent->owner.read(replication::consistency_level::all, 30s);
+        const auto name_read =
+            co_await agent->owner.read(replication::call_options(replication::consistency_level::all, 30s));
         const std::string name = name_read.value_or_throw();
         std::cout << name << std::endl;
     } else if (command == "claim") {

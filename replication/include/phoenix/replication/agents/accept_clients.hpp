@@ -76,10 +76,16 @@ encode_for_clients(const typename agents::detail::field_copy<T>::content& conten
 /// The argument of field::update() for an operation.
 template <class T>
 struct client_field_change {
-    template <class Clock>
-    T apply_with_clock(T& state, const crdt::replica_id& writer, Clock& clock) {
+    struct fixed_clock {
+        [[nodiscard]] crdt::timestamp stamp() const noexcept { return time; }
+
+        crdt::timestamp time;
+    };
+
+    [[nodiscard]] const typename T::operation& at_time(const crdt::timestamp& time) {
+        fixed_clock clock{time};
         restamp(operation, clock);
-        return state.apply(writer, operation);
+        return operation;
     }
 
     typename T::operation operation;
@@ -87,16 +93,15 @@ struct client_field_change {
 
 /// `target` must outlive the task.
 template <class T>
-[[nodiscard]] net::task<result<>> update_for_client(agents::field<T>& target,
-                                                    const codec::client_write& write,
-                                                    consistency_level wanted, net::nanoseconds timeout) {
+[[nodiscard]] net::task<result<raft::operation_id>>
+update_for_client(agents::field<T>& target, const codec::client_write& write, const call_options& options) {
     using opened = typename client_type_of<T>::type;
     static_assert(crdt::operable<opened>,
                   "clients can change only plain values, and types that are crdt::operable");
     const client_field_change<opened> change{crdt::decode<typename opened::operation>(write.operation)};
     if constexpr (crdt::delta_crdt<T>) {
-        return is_removal<T>(change.operation) ? target.shrink(change, wanted, timeout)
-                                               : target.update(change, wanted, timeout);
+        return is_removal<T>(change.operation) ? target.shrink(change, options)
+                                               : target.update(change, options);
     } else {
         // The field takes a plain T, so members that it would lose must cause an error.
         std::visit(
@@ -109,24 +114,25 @@ template <class T>
         opened next;
         static_cast<void>(next.apply({node_id(1), 1}, change.operation));
         const T* const content = next.get();
-        return content != nullptr ? target.set(*content, wanted, timeout) : target.remove(wanted, timeout);
+        return content != nullptr ? target.set(*content, options) : target.remove(options);
     }
 }
 
 template <class T>
 [[nodiscard]] net::task<result<>> write_for_client(agents::field<T> target, codec::client_write write,
                                                    consistency_level wanted, net::nanoseconds timeout) {
+    const call_options options(wanted, timeout);
     if (write.action == codec::client_action::apply) {
-        co_return co_await update_for_client(target, write, wanted, timeout);
+        co_return co_await update_for_client(target, write, options);
     }
     if (write.action == codec::client_action::remove) {
-        co_return co_await target.remove(wanted, timeout);
+        co_return co_await target.remove(options);
     }
     if (write.action == codec::client_action::persist) {
-        co_return co_await target.persist(wanted, timeout);
+        co_return co_await target.persist(options);
     }
     const std::chrono::microseconds lifetime(write.lifetime_us);
-    co_return co_await target.expire_after(lifetime, wanted, timeout);
+    co_return co_await target.expire_after(lifetime, options);
 }
 
 template <class State, class T>

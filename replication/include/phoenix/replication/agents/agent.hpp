@@ -20,9 +20,10 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/field.hpp>
-#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/detail/reflection.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/object.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/type_registry.hpp>
@@ -75,17 +76,7 @@ namespace detail {
 class field_slot;
 }
 
-/// One page of agent_service::list().
-struct agent_page {
-    static constexpr std::size_t ids_max = 100'000;
-
-    /// Ascending.
-    std::vector<std::string> ids = {};
-    /// The cursor of the next page, valid on any node and at any time; empty after the last page.
-    std::string next = {};
-};
-
-/// A change of one field of an agent: see agent_service::on_change(). Valid during the callback.
+/// A change of one field of an agent: see agent_service::on_change_prefix(). Valid during the callback.
 struct agent_event {
     /// The effect on the agent as a whole: `added` with its first field, and `removed` or `expired` with its last.
     change_kind kind = change_kind::changed;
@@ -94,13 +85,13 @@ struct agent_event {
     std::string_view field;
     /// False if the field is empty now.
     bool has_value = false;
-    /// After agent::reach() with this token, reads see the change, whichever replica answers them.
+    /// With this token in its call_options, a read sees the change, whichever replica answers it.
     causal_token token = {};
 };
 
 /// The administration of all agents of a node.
 ///
-///   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
+///   const result<key_page> page = co_await node.agents().list<worker_state>("eu-");
 ///   page.throw_if_failed();
 ///   const std::vector<field_conflict> open = co_await node.agents().conflicts();
 ///   const auto resolved = co_await node.agents().resolve(open.front(), 0);
@@ -111,42 +102,43 @@ class agent_service {
 public:
     virtual ~agent_service() = default;
 
-    /// Returns the first `limit` ids that begin with `prefix` and come after `cursor`, of the agents of a struct that
+    /// Returns the first `limit` ids that begin with `prefix` and are above `after`, of the agents of a struct that
     /// have a value in any field. Local fields count only on this node, and cached ones only if their owner answers.
-    /// If a shard does not meet the level, the failure names all such shards. With the level `local`, any one copy of
-    /// the other tiers is used, which may lack confirmed writes.
+    /// If a shard does not meet the level, the failure names all such shards. The default is `majority`. With the level
+    /// `local`, any one copy of the other tiers is used, which may lack confirmed writes. A token is rejected.
     ///
     /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. A prefix
-    /// costs as in node::list(). Without one, each page examines all objects, so prefer large pages. `timeout` limits
+    /// costs as in node::list(). Without one, each page examines all objects, so prefer large pages. The timeout limits
     /// each wait for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
-    /// errc::invalid_options unless `limit` is from 1 to agent_page::ids_max.
+    /// errc::invalid_options unless `limit` is from 1 to 100,000.
     template <class State>
-    [[nodiscard]] net::task<result<agent_page>>
-    list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
-         const consistency_level& wanted = consistency_level::majority,
-         net::nanoseconds timeout = replication::default_timeout) {
-        return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix), std::string(cursor),
-                        limit, wanted, timeout);
+    [[nodiscard]] net::task<result<key_page>>
+    list(std::string_view prefix = {}, std::optional<std::string> after = std::nullopt,
+         std::size_t limit = 10'000, const call_options& options = {}) {
+        return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix),
+                        std::move(after).value_or(""), limit, options);
     }
 
-    /// Reports the agents of a struct, whether they are open or not: first each field that has a value, and then each
-    /// change. It covers the tiers `crdt`, `persistent` and `consensus`. Calls `on_loaded`, if given, once all present
-    /// agents are reported; that waits for this node to load, for a replica of each shard, and for the fields' group.
+    /// Reports the agents of a struct whose ids begin with `prefix`, whether they are open or not: first each field that
+    /// has a value, and then each change. It covers the tiers `crdt`, `persistent` and `consensus`. Calls `on_loaded`,
+    /// if given, once all present agents are reported; that waits for this node to load, for a replica of each shard,
+    /// and for the fields' group.
     ///
     /// Changes of a field in quick succession share an event, and events of different fields may come in any order. An
     /// event does not prove that the value differs. The node keeps a copy of the fields that are not on all nodes, like
     /// keyspace::on_change_prefix(), and throws like that. Also throws errc::unknown_type if State is not in the
     /// schema, and errc::invalid_options if it has no field in these tiers.
     template <class State>
-    [[nodiscard]] subscription on_change(std::function<void(const agent_event&)> callback,
-                                         std::function<void()> on_loaded = {}) {
-        return watch_agents(replication::detail::cpp_type_of<State>(), std::move(callback),
+    [[nodiscard]] subscription on_change_prefix(std::string prefix,
+                                                std::function<void(const agent_event&)> callback,
+                                                std::function<void()> on_loaded = {}) {
+        return watch_agents(replication::detail::cpp_type_of<State>(), std::move(prefix), std::move(callback),
                             std::move(on_loaded));
     }
 
-    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Needs a majority of each
-    /// shard. Throws like field::read().
-    [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
+    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. The level of each shard is
+    /// `majority` by default. Throws the errors of list().
+    [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts(call_options options = {}) = 0;
 
     /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open
     /// or not: for those that are open now, and then whenever one opens or gets other writes. Every replica reports a
@@ -154,7 +146,8 @@ public:
     [[nodiscard]] virtual subscription on_conflict(std::function<void(const field_conflict&)> callback) = 0;
 
     /// Resolves a conflict in favour of `found.writes[write]`. field::resolve() takes any value instead.
-    [[nodiscard]] virtual net::task<result<>> resolve(const field_conflict& found, std::size_t write) = 0;
+    [[nodiscard]] virtual net::task<result<>> resolve(const field_conflict& found, std::size_t write,
+                                                      const call_options& options = {}) = 0;
 
     /// Returns the fields that a member declares differently.
     [[nodiscard]] virtual std::vector<dispute> disputes() const = 0;
@@ -168,12 +161,11 @@ private:
     template <class State>
     friend class agent;
 
-    [[nodiscard]] virtual net::task<result<agent_page>> list_ids(replication::detail::cpp_type state,
-                                                                 std::string prefix, std::string cursor,
-                                                                 std::size_t limit, consistency_level wanted,
-                                                                 net::nanoseconds timeout) = 0;
+    [[nodiscard]] virtual net::task<result<key_page>> list_ids(replication::detail::cpp_type state,
+                                                               std::string prefix, std::string cursor,
+                                                               std::size_t limit, call_options options) = 0;
 
-    [[nodiscard]] virtual subscription watch_agents(replication::detail::cpp_type state,
+    [[nodiscard]] virtual subscription watch_agents(replication::detail::cpp_type state, std::string prefix,
                                                     std::function<void(const agent_event&)> callback,
                                                     std::function<void()> on_loaded) = 0;
 
@@ -192,7 +184,7 @@ struct agent_description {
     /// The nodes that keep any of these fields, ascending. Without such fields, the nodes that keep the others.
     std::vector<node_id> replicas = {};
     /// A vector clock with an entry `{node, 0}` for each node that has changed the agent. The entry grows with each
-    /// change by that node, but does not count them. Fields that have expired no longer contribute.
+    /// change by that node, but does not count them. Fields that are empty no longer contribute.
     crdt::version_vector version = {};
     /// The cluster time of the latest of these changes, in microseconds since 1970; nothing if all fields are empty.
     std::optional<std::uint64_t> last_modified = {};
@@ -200,18 +192,13 @@ struct agent_description {
 
 namespace detail {
 
-using slot_list = std::vector<std::shared_ptr<field_slot>>;
+using handle_list = std::vector<field_handle>;
 
-[[nodiscard]] net::task<result<>> remove_agent(slot_list slots, consistency_level wanted,
-                                               net::nanoseconds timeout);
-[[nodiscard]] net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,
-                                                                  net::nanoseconds timeout);
+[[nodiscard]] net::task<result<>> remove_agent(handle_list fields, call_options options);
+[[nodiscard]] net::task<result<agent_description>> describe_agent(handle_list fields, call_options options);
 
-/// Fetches the fields that only other nodes keep.
-[[nodiscard]] net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline);
-[[nodiscard]] causal_token token_of_agent(const slot_list& slots);
-[[nodiscard]] net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited,
-                                                 net::nanoseconds timeout);
+/// Reads the fields of the shared tiers, so that this node holds all of them.
+[[nodiscard]] net::task<result<>> read_agent(handle_list fields, call_options options);
 
 } // namespace detail
 
@@ -250,8 +237,8 @@ public:
         : agent(std::static_pointer_cast<const State>(
               owner.layout_of(replication::detail::cpp_type_of<State>()))) {
         for_each_field([&](field_base& member, std::size_t index) {
-            detail::field_access::slot(member) =
-                owner.open_slot(replication::detail::cpp_type_of<State>(), index, id);
+            detail::field_access::bind(member,
+                                       owner.open_slot(replication::detail::cpp_type_of<State>(), index, id));
         });
     }
 
@@ -267,59 +254,37 @@ public:
         return *this;
     }
 
-    /// Copies the values of all fields in one turn of the loop. The values of the tiers `consensus` and `crdt` may be
-    /// outdated, and a cached field is empty unless this node has a valid copy. Waits only while the node is loading
-    /// or outside the group of its `consensus` fields, and for the fields of which it is no replica; these are fetched
-    /// separately. Fails like field::read().
-    [[nodiscard]] net::task<result<agents::snapshot<State>>>
-    snapshot(net::nanoseconds timeout = default_timeout) {
+    /// Copies the values of all fields in one turn of the loop. First reads each field of the tiers `crdt`, `persistent`
+    /// and `consensus`, by default at the level `local`: so these may be outdated. A cached field is empty unless this
+    /// node has a valid copy. Fails like field::read().
+    [[nodiscard]] net::task<result<agents::snapshot<State>>> snapshot(call_options options = {}) {
         net::loop& here = co_await net::this_loop();
-        const net::monotonic_time deadline = net::later(here.now(), timeout);
-        detail::slot_list slots = field_slots();
-        result<> fetched = co_await detail::fetch_agent(std::move(slots), deadline);
-        if (!fetched) {
-            co_return fetched;
-        }
+        const net::monotonic_time deadline = net::later(here.now(), options.timeout);
+        const detail::handle_list fields = handles();
         for (;;) {
-            std::vector<std::shared_ptr<const void>> values;
-            detail::field_slot* const missing = copy_values(values);
-            if (missing == nullptr) {
-                co_return result<agents::snapshot<State>>::ok({layout_, std::move(values)});
-            }
-            result<> held = co_await missing->until_held(deadline);
+            options.timeout = deadline - here.now();
+            result<> held = co_await detail::read_agent(fields, options);
             if (!held) {
                 co_return held;
             }
+            if (std::vector<std::shared_ptr<const void>> values; copy_values(values)) {
+                co_return result<agents::snapshot<State>>::ok({layout_, std::move(values)});
+            }
         }
     }
 
-    /// Returns the agent's replicas, version and time of its last change. With the level `local`, it sees the same
-    /// updates as snapshot(), and otherwise the same as field::read(). Fails like these.
-    [[nodiscard]] net::task<result<agent_description>>
-    describe(const consistency_level& wanted = consistency_level::local,
-             net::nanoseconds timeout = default_timeout) {
-        return detail::describe_agent(field_slots(), wanted, timeout);
+    /// Returns the agent's replicas, version and time of its last change. It sees the same updates as snapshot(), and
+    /// fails like that.
+    [[nodiscard]] net::task<result<agent_description>> describe(const call_options& options = {}) {
+        return detail::describe_agent(handles(), options);
     }
 
-    /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads
-    /// and updates that it is to name, and merge it into the client's token. It also names all of this node's updates
-    /// of the open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this
-    /// node, until the next update of that field.
-    [[nodiscard]] causal_token token() { return detail::token_of_agent(field_slots()); }
-
-    /// Like node::reach(), for these fields. If this node is no replica, its calls on the open agent then use only
-    /// replicas that have reached the token, for a further `timeout`.
-    [[nodiscard]] net::task<result<>> reach(causal_token awaited,
-                                            net::nanoseconds timeout = default_timeout) {
-        return detail::reach_in_agent(field_slots(), std::move(awaited), timeout);
-    }
-
-    /// Deletes the agent: removes each field like field::remove(). `wanted` applies to the tiers that have levels. The
+    /// Deletes the agent: removes each field like field::remove(). The level and the token apply to `crdt` and `persistent`. The
     /// fields are not removed atomically; if only some of them are, the outcome is `unknown`, and the call should be
-    /// repeated. All handles stay valid, and the id can be used again at once.
-    [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
-                                             net::nanoseconds timeout = default_timeout) {
-        return detail::remove_agent(field_slots(), wanted, timeout);
+    /// repeated. All handles stay valid, and the id can be used again at once. If the type of a field cannot be
+    /// removed, the call is rejected as a whole.
+    [[nodiscard]] net::task<result<>> remove(const call_options& options = {}) {
+        return detail::remove_agent(handles(), options);
     }
 
 private:
@@ -338,27 +303,28 @@ private:
         }
     }
 
-    [[nodiscard]] detail::slot_list field_slots() {
-        detail::slot_list all;
+    [[nodiscard]] detail::handle_list handles() {
+        detail::handle_list all;
         for_each_field([&](field_base& member, std::size_t /*index*/) {
-            all.push_back(detail::field_access::bound_slot(member));
+            all.push_back(detail::field_access::handle(member));
         });
         return all;
     }
 
-    /// Returns a slot whose value this node does not hold yet; null if all values were copied.
-    [[nodiscard]] detail::field_slot* copy_values(std::vector<std::shared_ptr<const void>>& values) {
-        detail::field_slot* missing = nullptr;
+    /// Returns false if this node does not hold all values.
+    [[nodiscard]] bool copy_values(std::vector<std::shared_ptr<const void>>& values) {
+        bool is_complete = true;
         for_each_field([&]<class T>(field<T>& member, std::size_t /*index*/) {
-            auto& slot = static_cast<detail::slot_of<T>&>(*detail::field_access::slot(member));
-            if (const std::optional<detail::field_source> source = slot.held()) {
+            const detail::field_handle handle = detail::field_access::handle(member);
+            auto& slot = static_cast<detail::slot_of<T>&>(*handle.slot);
+            if (const std::optional<detail::field_source> source = slot.held(handle.floor.get())) {
                 const T* const value = slot.value(*source);
                 values.emplace_back(value != nullptr ? new T(*value) : new T());
             } else {
-                missing = &slot;
+                is_complete = false;
             }
         });
-        return missing;
+        return is_complete;
     }
 
     std::shared_ptr<const State> layout_;

@@ -13,9 +13,13 @@
 // T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
 // field is empty, and reads as T(), until its first update, after remove(), and after its TTL.
 //
-// Each call completes when the field's tier has kept its promise (docs/guides/agents.md). A `level` asks for more than
-// that, never for less. Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a
-// field only on its node's thread. Its agent must outlive its tasks.
+// Each call completes when the field's tier has kept its promise (docs/guides/agents.md). The level in its
+// call_options asks for more than that. Only a read of a consensus field can ask for less: at the level `local`, it uses
+// this node's copy. The tiers `local` and `cache` reject levels and tokens with errc::invalid_options. So does an update of a
+// consensus field with a level other than `local` or `majority`.
+//
+// Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a field only on its
+// node's thread. Its agent must outlive its tasks.
 #pragma once
 
 #include <phoenix/crdt/append_log.hpp>
@@ -25,7 +29,7 @@
 #include <phoenix/net/detail/timer_queue.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
 #include <phoenix/replication/detail/agents/field_copy.hpp>
 #include <phoenix/replication/detail/agents/slot_of.hpp>
@@ -208,18 +212,17 @@ template <class T, class Result>
 class computed {
 public:
     /// Use field::computed().
-    computed(detail::slot_of<T>& source, std::function<Result(const T&)> compute,
+    computed(detail::slot_of<T>& source, detail::shared_floor floor, std::function<Result(const T&)> compute,
              computed_cache* cache = nullptr, std::function<std::size_t(const Result&)> size_of = {})
-        : slot_(&source), compute_(std::move(compute)), size_of_(std::move(size_of)),
-          cached_(std::make_shared<cached_result>(cache)) {}
+        : slot_(&source), floor_(std::move(floor)), compute_(std::move(compute)),
+          size_of_(std::move(size_of)), cached_(std::make_shared<cached_result>(cache)) {}
 
     /// Fails like field::read(), and propagates the function's exceptions.
-    [[nodiscard]] net::task<result<Result>> read(consistency_level wanted = consistency_level::local,
-                                                 net::nanoseconds timeout = default_timeout) {
+    [[nodiscard]] net::task<result<Result>> read(const call_options& options = {}) {
         const auto use = [this](const detail::field_source& source) {
             return value_at(source);
         };
-        return detail::visit(slot_, use, wanted, timeout);
+        return detail::visit(slot_, floor_, use, options);
     }
 
 private:
@@ -245,6 +248,7 @@ private:
     };
 
     detail::slot_of<T>* slot_;
+    detail::shared_floor floor_;
     std::function<Result(const T&)> compute_;
     std::function<std::size_t(const Result&)> size_of_;
     std::shared_ptr<cached_result> cached_;
@@ -312,126 +316,114 @@ public:
     field(detail::constant_or_runtime_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
         : field_base(given.value, detail::on_bytes(std::move(strategy))) {}
 
-    // --- Updates.
+    // --- Updates. If the outcome in the tier `consensus` is unknown, the value of the result is the id for resolve().
 
     /// Changes the value. For a plain value, `change` takes a T&. For a CRDT, it takes an editor, and optionally a
     /// crdt::timestamp; or, if T has no editor, the state and the writer's crdt::replica_id, and returns the delta.
+    /// `change` may also be an operation of a crdt::operable type.
     ///
     /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
-    /// faster. That can also happen on a node that is no replica of the field. So it should have no other effects. Its
-    /// exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
+    /// faster. On a node that is no replica, the editor records operations for a replica. A change without operations
+    /// uses a read and a conditional write there, so it can be called again, too. It should thus have no other effects.
+    /// Its exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
     ///
     /// If `change` leaves a plain value as it was, or makes no delta, nothing is written: the TTL is not renewed, and
     /// an empty field stays empty. With a level, a plain value is then read at that level, and `change` is called
     /// again.
     template <class Change>
-    net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
-                               net::nanoseconds timeout = default_timeout) {
+    net::task<result<raft::operation_id>> update(Change&& change, const call_options& options = {}) {
         detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
-        return apply<operation>(std::forward<Change>(change), wanted, timeout);
-    }
-
-    template <class Change>
-    net::task<result<>> update(Change&& change, net::nanoseconds timeout) {
-        return update(std::forward<Change>(change), consistency_level::local, timeout);
+        return apply<operation>(std::forward<Change>(change), options);
     }
 
     /// Like update(), for a change that only removes data. It is never rejected with errc::memory_full.
     template <class Change>
-    net::task<result<>> shrink(Change&& change, const consistency_level& wanted = consistency_level::local,
-                               net::nanoseconds timeout = default_timeout) {
+    net::task<result<raft::operation_id>> shrink(Change&& change, const call_options& options = {}) {
         detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
-        return apply<detail::shrinking_operation<operation>>(std::forward<Change>(change), wanted, timeout);
+        return apply<detail::shrinking_operation<operation>>(std::forward<Change>(change), options);
     }
 
     /// Replaces a plain value. This is a write, and renews the TTL, even if the field has that value already.
+    /// Rejected with errc::invalid_request if the field's strategy merges changes: concurrent calls would add up.
     template <class Value>
-    net::task<result<>> set(Value&& value, const consistency_level& wanted = consistency_level::local,
-                            net::nanoseconds timeout = default_timeout) {
+    net::task<result<raft::operation_id>> set(Value&& value, const call_options& options = {}) {
         detail::check_argument<Value>();
-        return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
-    }
-
-    template <class Value>
-    net::task<result<>> set(Value&& value, net::nanoseconds timeout) {
-        return set(std::forward<Value>(value), consistency_level::local, timeout);
+        return apply<typename slot_type::assignment>(std::forward<Value>(value), options);
     }
 
     /// Like object::acquire(), for a crdt::bounded_counter in the tier `crdt` or `persistent`. Only replicas hold
     /// rights, so this is rejected with errc::invalid_request on other nodes. Use policy::on_all_nodes() if all must
     /// sell.
-    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout = default_timeout)
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, const call_options& options = {})
         requires gives_rights<T>
     {
-        return slot().acquire(amount, timeout);
+        return slot().acquire(amount, options);
     }
 
     // --- Reads. If the tier or the level cannot answer in time, they are rejected, with a default-constructed value.
     // The usual errors are errc::not_ready while the node loads, `unavailable` without a quorum, and `level_not_met`.
     // A cache that cannot answer reads as empty. Reads throw errc::unknown_type if the stored value has another type.
+    //
+    // In the tiers `crdt` and `persistent`, a handle and its copies never read an older value than before. If no replica
+    // in reach has what they have read, the error is errc::unavailable.
 
     /// Returns a copy of the value.
-    [[nodiscard]] net::task<result<T>> read(const consistency_level& wanted = consistency_level::local,
-                                            net::nanoseconds timeout = default_timeout) const {
-        return with_value([](const T* value) { return value != nullptr ? *value : T(); }, wanted, timeout);
-    }
-
-    [[nodiscard]] net::task<result<T>> read(net::nanoseconds timeout) const {
-        return read(consistency_level::local, timeout);
+    [[nodiscard]] net::task<result<T>> read(const call_options& options = {}) const {
+        return with_value([](const T* value) { return value != nullptr ? *value : T(); }, options);
     }
 
     /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
     template <std::invocable<const T&> Inspect>
-    [[nodiscard]] auto read(Inspect&& inspect, const consistency_level& wanted = consistency_level::local,
-                            net::nanoseconds timeout = default_timeout) const {
+    [[nodiscard]] auto read(Inspect&& inspect, const call_options& options = {}) const {
         detail::check_argument<Inspect>();
         auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
             return value != nullptr ? std::invoke(inspect, *value) : std::invoke(inspect, T());
         };
-        return with_value(std::move(call), wanted, timeout);
+        return with_value(std::move(call), options);
     }
 
     /// Like read(), but returns nothing for an empty plain value, such as a miss of the cache.
-    [[nodiscard]] net::task<result<std::optional<T>>>
-    find(const consistency_level& wanted = consistency_level::local,
-         net::nanoseconds timeout = default_timeout) const
+    [[nodiscard]] net::task<result<std::optional<T>>> find(const call_options& options = {}) const
         requires(!detail::mergeable<T>)
     {
         const auto copy = [](const T* value) {
             return value != nullptr ? std::optional<T>(*value) : std::nullopt;
         };
-        return with_value(copy, wanted, timeout);
+        return with_value(copy, options);
     }
 
     /// Returns a value that is derived from this field by `compute(value)`, and cached until the field changes.
     template <std::invocable<const T&> Compute>
     [[nodiscard]] auto computed(Compute compute) const {
         using derived = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return agents::computed<T, derived>(slot(), std::move(compute));
+        return agents::computed<T, derived>(slot(), floor(), std::move(compute));
     }
 
     /// Like computed(), but the result counts towards the limits of `cache`, with `size_of(result)` bytes.
     template <std::invocable<const T&> Compute, class Size = estimated_size>
     [[nodiscard]] auto computed(Compute compute, computed_cache& cache, Size size_of = {}) const {
         using derived = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return agents::computed<T, derived>(slot(), std::move(compute), &cache, std::move(size_of));
+        return agents::computed<T, derived>(slot(), floor(), std::move(compute), &cache, std::move(size_of));
     }
 
     // --- Notifications.
 
     /// Calls callback(value) or callback(value, change_event) with the value that this node holds, unless the field is
     /// empty, and then after each change and at the end of the TTL. docs/guides/events.md has the details for each
-    /// tier. The subscription keeps a copy of the value, and keeps the field open: end it before the node is destroyed.
+    /// tier. Calls `on_loaded`, if given, once the present value is reported, or the field is known to be empty.
+    /// The subscription keeps a copy of the value, and keeps the field open: end it before the node is destroyed.
     template <class Callback>
-    [[nodiscard]] subscription on_change(Callback callback) const {
+    [[nodiscard]] subscription on_change(Callback callback, std::function<void()> on_loaded = {}) const {
         if constexpr (std::is_invocable_v<Callback&, const T&>) {
-            return watch([callback = std::move(callback)](const T& value, const change_event<T>&) mutable {
+            auto with_event = [callback = std::move(callback)](const T& value,
+                                                               const change_event<T>&) mutable {
                 callback(value);
-            });
+            };
+            return watch(std::move(with_event), std::move(on_loaded));
         } else {
-            return watch(std::move(callback));
+            return watch(std::move(callback), std::move(on_loaded));
         }
     }
 
@@ -439,7 +431,7 @@ public:
 
     /// Returns the conflict that the field's strategy has left unresolved, if there is one. Fails like read().
     [[nodiscard]] net::task<result<std::optional<conflict_of<T>>>>
-    conflict(net::nanoseconds timeout = default_timeout) const
+    conflict(const call_options& options = {}) const
         requires(!detail::mergeable<T>)
     {
         const auto look_up = [from = &slot()](const detail::field_source& source) {
@@ -447,15 +439,17 @@ public:
             return found ? std::optional(conflict_of<T>{*std::move(found), from->siblings(source)})
                          : std::nullopt;
         };
-        return detail::visit(&slot(), look_up, consistency_level::local, timeout);
+        return detail::visit(&slot(), floor(), look_up, options);
     }
 
+    using field_base::resolve;
+
     /// Replaces the writes of a conflict by a value. Rejected if the conflict has changed or ended meanwhile.
-    [[nodiscard]] net::task<result<>> resolve(const field_conflict& found, const T& value,
-                                              net::nanoseconds timeout = default_timeout)
+    [[nodiscard]] net::task<result<raft::operation_id>> resolve(const field_conflict& found, const T& value,
+                                                                const call_options& options = {})
         requires(!detail::mergeable<T>)
     {
-        return slot().decide(found.ticket, detail::to_bytes(value), timeout);
+        return slot().decide(found.ticket, detail::to_bytes(value), options);
     }
 
     /// A copy is a handle on the same field.
@@ -488,16 +482,14 @@ public:
 
     template <class Change>
         requires(!detail::change_of<std::decay_t<Change>, T>)
-    net::task<result<>> update(Change&&, const consistency_level& = consistency_level::local,
-                               net::nanoseconds = {}) {
+    net::task<result<raft::operation_id>> update(Change&&, const call_options& = {}) {
         detail::refuse_change<T, std::decay_t<Change>>();
         co_return result<>();
     }
 
     template <class Value>
         requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
-    net::task<result<>> set(Value&&, const consistency_level& = consistency_level::local,
-                            net::nanoseconds = {}) {
+    net::task<result<raft::operation_id>> set(Value&&, const call_options& = {}) {
         static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
                                              "update([](auto counter) { counter.increment(); })");
         static_assert(
@@ -512,31 +504,33 @@ private:
     [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
 
     template <class Operation, class Argument>
-    [[nodiscard]] net::task<result<>> apply(Argument&& argument, const consistency_level& wanted,
-                                            net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<raft::operation_id>> apply(Argument&& argument,
+                                                              const call_options& options) {
         slot_type& target = slot();
         std::unique_ptr<detail::field_operation> change(
             new Operation(target, std::forward<Argument>(argument)));
-        return target.update(std::move(change), wanted, timeout);
+        return target.update(std::move(change), options);
     }
 
-    [[nodiscard]] subscription watch(std::function<void(const T&, const change_event<T>&)> callback) const {
+    [[nodiscard]] subscription watch(std::function<void(const T&, const change_event<T>&)> callback,
+                                     std::function<void()> on_loaded) const {
         using copy = detail::field_copy<T>;
-        return replication::detail::event_subscriber<copy>::make(std::move(callback), [this](auto guarded) {
-            return copy::follow(*this, [source = replication::detail::event_source<copy>(),
-                                        guarded](const replication::detail::shared_patch& patch) mutable {
+        return replication::detail::event_subscriber<copy>::make(std::move(callback), [&](auto guarded) {
+            auto on_patch = [source = replication::detail::event_source<copy>(),
+                             guarded](const replication::detail::shared_patch& patch) mutable {
                 source.apply(*patch, guarded);
-            });
+            };
+            return copy::follow(*this, std::move(on_patch), std::move(on_loaded));
         });
     }
 
     /// Reads the field, and returns the result of `use(value)`. The value is null if the field is empty.
     template <class Use>
-    [[nodiscard]] auto with_value(Use use, const consistency_level& wanted, net::nanoseconds timeout) const {
+    [[nodiscard]] auto with_value(Use use, const call_options& options) const {
         auto call = [from = &slot(), use = std::move(use)](const detail::field_source& source) mutable {
             return use(from->value(source));
         };
-        return detail::visit(&slot(), std::move(call), wanted, timeout);
+        return detail::visit(&slot(), floor(), std::move(call), options);
     }
 };
 

@@ -1,9 +1,5 @@
 // The object in a node's store that holds one field of one agent in the tiers `crdt` and `persistent`: the field's
 // state, a deadline, and the times of its last writes.
-//
-// A state that is not crdt::removable is removed by beginning a new generation. A join keeps only the states of the
-// highest generation, so such a removal also takes the updates that are concurrent with it. The generation is never
-// collected: a node that had forgotten it would write in an old one, and the other nodes would drop these writes.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -131,7 +127,7 @@ public:
         template <class Change>
         void change(std::uint64_t now, std::uint64_t deadline, write_time time, Change&& change) const {
             const bool starts_anew = can_expire && (mine.is_empty() || now >= mine.deadline());
-            if (!starts_anew && deadline == mine.deadline() && mine.generation_ == 0) [[likely]] {
+            if (!starts_anew && deadline == mine.deadline()) [[likely]] {
                 // The common case saves a delta of its own, since only the time depends on the effect.
                 run_then([&] { update(mine.body_, now, delta.body_, change); }, [&] { record(time); });
                 return;
@@ -153,24 +149,11 @@ public:
                     mine.body_ = std::move(*restarted);
                 }
                 made_state->join(effect);
-                delta.join(mine.with_body(std::move(made)));
+                delta.join(with_body(std::move(made)));
                 set_deadline(deadline);
                 record(time);
             };
             run_then([&] { update(target, now, made, apply); }, keep_if_effective);
-        }
-
-        /// Removes a state of any type, together with all concurrent changes.
-        void begin_generation() const {
-            cell next;
-            next.generation_ = mine.generation_ + 1;
-            mine.join(next);
-            delta.join(next);
-        }
-
-        void add_times(const write_times& added) const {
-            mine.times_.join(added);
-            delta.times_.join(added);
         }
 
         void set_deadline([[maybe_unused]] std::uint64_t deadline) const {
@@ -224,7 +207,6 @@ public:
     template <class From, class Function>
     [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
         cell made;
-        made.generation_ = from.generation_;
         made.body_ = crdt::convert<body>(from.body_, function);
         made.times_ = from.times_;
         return made;
@@ -247,11 +229,10 @@ public:
         return cell();
     }
 
-    /// The store would try again and again to collect a generation.
     [[nodiscard]] bool is_removed() const noexcept
         requires has_start
     {
-        return generation_ == 0 && is_empty();
+        return is_empty();
     }
 
     [[nodiscard]] crdt::used_numbers start() const noexcept {
@@ -295,9 +276,7 @@ public:
 
     void collect(const cell& stable, [[maybe_unused]] const crdt::replica_id& here) {
         if constexpr (crdt::collectable<body>) {
-            if (generation_ == stable.generation_) {
-                body_.collect(stable.body_, here);
-            }
+            body_.collect(stable.body_, here);
         }
         times_.collect(stable.times_);
     }
@@ -305,9 +284,7 @@ public:
     cell retire([[maybe_unused]] const crdt::replica_id& here, const cell& stable) {
         cell delta;
         if constexpr (crdt::retiring<body>) {
-            if (generation_ == stable.generation_) {
-                delta = with_body(body_.retire(here, stable.body_));
-            }
+            delta = with_body(body_.retire(here, stable.body_));
         }
         if (is_empty() && times_ == stable.times_) {
             delta.times_ = times_.retire();
@@ -359,7 +336,6 @@ public:
         requires crdt::sliceable<body>
     {
         cell part = with_body(body_.slice(cursor));
-        part.generation_ = generation_;
         if (cursor.needs_small_members() && cursor.purpose != crdt::slice_purpose::hash) {
             part.times_ = times_;
         }
@@ -370,35 +346,20 @@ public:
 
     void join(const cell& theirs) {
         times_.join(theirs.times_);
-        if (theirs.generation_ > generation_) [[unlikely]] {
-            generation_ = theirs.generation_;
-            body_ = theirs.body_;
-        } else if (theirs.generation_ == generation_) {
-            body_.join(theirs.body_);
-        }
+        body_.join(theirs.body_);
     }
 
     /// Like join(), and returns the change of state().
     [[nodiscard]] crdt::diff<body> join_and_diff(const cell& theirs) {
-        if (theirs.generation_ != generation_) [[unlikely]] {
-            auto difference = theirs.generation_ > generation_ ? crdt::diff_between(body_, theirs.body_)
-                                                               : crdt::diff<body>();
-            join(theirs);
-            return difference;
-        }
         times_.join(theirs.times_);
         return crdt::join_and_diff(body_, theirs.body_);
     }
 
     [[nodiscard]] bool leq(const cell& theirs) const {
-        return times_.leq(theirs.times_) &&
-               (generation_ == theirs.generation_ ? body_.leq(theirs.body_)
-                                                  : generation_ < theirs.generation_);
+        return times_.leq(theirs.times_) && body_.leq(theirs.body_);
     }
 
-    [[nodiscard]] bool is_bottom() const {
-        return generation_ == 0 && times_.is_bottom() && crdt::is_bottom(body_);
-    }
+    [[nodiscard]] bool is_bottom() const { return times_.is_bottom() && crdt::is_bottom(body_); }
 
     [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
         return meter(times_) + meter(body_);
@@ -407,13 +368,11 @@ public:
     friend bool operator==(const cell&, const cell&) = default;
 
     void write(crdt::byte_writer& out) const {
-        out.write_varint(generation_);
         times_.write(out);
         crdt::write_value(out, body_);
     }
 
     void write_content(crdt::byte_writer& out) const {
-        out.write_varint(generation_);
         // Nodes retire and collect at different times. Only for a removable state do they agree on is_empty().
         (crdt::removable<body> && !is_empty() ? times_.live() : write_times()).write(out);
         crdt::write_content(out, body_);
@@ -421,7 +380,6 @@ public:
 
     [[nodiscard]] static cell read(crdt::byte_reader& in) {
         cell made;
-        made.generation_ = in.read_varint(write_times::time_max, "a generation");
         made.times_ = write_times::read(in);
         made.body_ = crdt::read_value<body>(in);
         return made;
@@ -436,15 +394,12 @@ private:
     template <crdt::delta_crdt>
     friend class cell;
 
-    /// Wraps a delta of the present state.
-    [[nodiscard]] cell with_body(body delta) const {
+    [[nodiscard]] static cell with_body(body delta) {
         cell made;
-        made.generation_ = crdt::is_bottom(delta) ? 0 : generation_;
         made.body_ = std::move(delta);
         return made;
     }
 
-    std::uint64_t generation_ = 0;
     write_times times_;
     body body_;
 };

@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -32,12 +31,6 @@ template <class State>
     return bytes.empty() ? State() : crdt::decode<State>(bytes);
 }
 
-/// The parts that cell_type::amend() adds to a cell. Both are optional.
-struct cell_amendment {
-    std::optional<std::uint64_t> deadline = {};
-    write_times times = {};
-};
-
 class cell_type {
 public:
     struct summary {
@@ -60,19 +53,15 @@ public:
 
     [[nodiscard]] virtual const write_times& times(const stored_object& object) const = 0;
 
-    /// Makes one local change. Throws like object_store::edit().
-    virtual void amend(object_store& store, std::string_view key, const cell_amendment& added) const = 0;
+    /// Throws like object_store::edit().
+    virtual void set_deadline(object_store& store, std::string_view key, std::uint64_t deadline) const = 0;
 
-    /// Makes an encoded cell, which is a delta under the store's identity, a local change. Throws like amend().
-    virtual void adopt(object_store& store, std::string_view key, encoded_view delta) const = 0;
+    [[nodiscard]] virtual bool leq(const stored_object& object, const stored_object& other) const = 0;
 
-    /// Empties a cell of the store. Throws like amend().
-    virtual void remove(object_store& store, const stored_object& object) const = 0;
+    /// True if the state is crdt::removable.
+    [[nodiscard]] virtual bool is_removable() const noexcept = 0;
 
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
-
-    /// Returns the cell's state, even if its deadline has passed.
-    [[nodiscard]] virtual encoded_state state_of(const stored_object& object) const = 0;
 };
 
 template <crdt::delta_crdt State>
@@ -104,38 +93,19 @@ public:
         return cell_in(object).times();
     }
 
-    void amend(object_store& store, std::string_view key, const cell_amendment& added) const override {
-        store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
-            if (added.deadline) {
-                target.set_deadline(*added.deadline);
-            }
-            target.add_times(added.times);
-        });
+    void set_deadline(object_store& store, std::string_view key, std::uint64_t deadline) const override {
+        store.edit<cell<State>>(
+            key, [&](const typename cell<State>::editor& target) { target.set_deadline(deadline); });
     }
 
-    void adopt(object_store& store, std::string_view key, encoded_view delta) const override {
-        const auto added = crdt::decode<cell<State>>(delta);
-        store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
-            target.mine.join(added);
-            target.delta.join(added);
-        });
+    [[nodiscard]] bool leq(const stored_object& object, const stored_object& other) const override {
+        return cell_in(object).leq(cell_in(other));
     }
 
-    void remove(object_store& store, const stored_object& object) const override {
-        if constexpr (crdt::removable<State>) {
-            store.remove(object.index());
-        } else {
-            store.edit<cell<State>>(
-                object.key(), [](const typename cell<State>::editor& target) { target.begin_generation(); });
-        }
-    }
+    [[nodiscard]] bool is_removable() const noexcept override { return crdt::removable<State>; }
 
     [[nodiscard]] bool is_empty(encoded_view state) const override {
         return is_empty_state(decode_state<State>(state));
-    }
-
-    [[nodiscard]] encoded_state state_of(const stored_object& object) const override {
-        return crdt::encode(cell_in(object).state());
     }
 };
 

@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/detail/agents/field_slot.hpp>
+#include <phoenix/replication/detail/agents/recorder.hpp>
 #include <phoenix/replication/types.hpp>
 
 #include <concepts>
@@ -12,6 +13,10 @@
 #include <vector>
 
 namespace phoenix::replication::agents::detail {
+
+/// An argument of field::update() that is no function.
+template <class Change, class T>
+concept operation_of = crdt::operable<T> && std::convertible_to<const Change&, typename T::operation>;
 
 template <crdt::delta_crdt T>
 class crdt_slot final : public field_slot {
@@ -37,6 +42,10 @@ public:
             found = &decoded_;
         }
         return found;
+    }
+
+    [[nodiscard]] std::unique_ptr<field_operation> operation_for(const cell_edit& edit) override {
+        return std::unique_ptr<field_operation>(new received(*this, edit));
     }
 
 private:
@@ -71,13 +80,76 @@ private:
             return crdt::encode(state);
         }
 
+        [[nodiscard]] bool describe(cell_edit& edit, const cell_base* base) final {
+            if (base == nullptr) {
+                edit = {.what = cell_edit::action::operations, .stamp = slot_.stamp()};
+                return record_in(edit);
+            }
+            T state = cell_type_of<T>::cell_in(base->cell).state();
+            if constexpr (expirable_field<T>) {
+                if (base->is_expired) {
+                    static_cast<void>(state.remove_all(base->copy));
+                }
+            }
+            T delta;
+            const auto keep_delta = [&] {
+                if (!crdt::is_bottom(delta)) {
+                    edit = {.what = cell_edit::action::delta, .stamp = slot_.stamp()};
+                    record(edit, delta);
+                }
+            };
+            run_then([&] { change(state, delta, base->copy); }, keep_delta);
+            return true;
+        }
+
     protected:
         explicit any_operation(crdt_slot& slot) noexcept : slot_(slot) {}
 
         /// Changes `state`, and joins the change into `delta`.
         virtual void change(T& state, T& delta, const crdt::replica_id& writer) = 0;
 
+        /// Adds the change to `edit` as operations. Returns false if that is impossible.
+        [[nodiscard]] virtual bool record_in(cell_edit& /*edit*/) { return false; }
+
         crdt_slot& slot_;
+    };
+
+    /// The update of another node.
+    class received final : public any_operation {
+    public:
+        received(crdt_slot& slot, const cell_edit& edit) noexcept : any_operation(slot), edit_(edit) {}
+
+    private:
+        void change(T& state, T& delta, [[maybe_unused]] const crdt::replica_id& writer) override {
+            if (edit_.what == cell_edit::action::delta && edit_.parts.size() == 1) {
+                const auto added = crdt::decode<T>(view_of(edit_.parts.front()));
+                state.join(added);
+                return delta.join(added);
+            }
+            if constexpr (crdt::operable<T>) {
+                if (edit_.what == cell_edit::action::operations) {
+                    return apply_operations(state, delta, writer);
+                }
+            }
+            throw refusal(errc::schema_mismatch, "expected an update of the field's type");
+        }
+
+        void apply_operations(T& state, T& delta, const crdt::replica_id& writer) {
+            const crdt::timestamp now = this->slot_.stamp();
+            for (const std::string& each : edit_.parts) {
+                if constexpr (crdt::removable<T>) {
+                    if (each.empty()) {
+                        delta.join(state.remove_all(writer));
+                        continue;
+                    }
+                }
+                auto what = crdt::decode<typename T::operation>(view_of(each));
+                replace_time(what, edit_.stamp, now);
+                delta.join(state.apply(writer, what));
+            }
+        }
+
+        const cell_edit& edit_;
     };
 
     void clear_local() override { local_ = T(); }
@@ -101,9 +173,11 @@ public:
 
 private:
     void change(T& state, T& delta, const crdt::replica_id& writer) override {
-        if constexpr (requires { function_.apply_with_clock(state, writer, this->slot_); }) {
+        if constexpr (operation_of<Function, T>) {
+            delta.join(state.apply(writer, function_));
+        } else if constexpr (requires { function_.at_time(crdt::timestamp()); }) {
             // The operation of a client (client.hpp).
-            delta.join(function_.apply_with_clock(state, writer, this->slot_));
+            delta.join(state.apply(writer, function_.at_time(this->slot_.stamp())));
         } else if constexpr (has_editor<T>) {
             replication::detail::edit_with_clock(
                 this->slot_, state, writer, delta, [&]<class Editor>(Editor editor) {
@@ -124,6 +198,36 @@ private:
                 "update() of a CRDT without an editor expects a function that takes the state and the "
                 "writer, and returns the delta");
             delta.join(function_(state, writer));
+        }
+    }
+
+    [[nodiscard]] bool record_in([[maybe_unused]] cell_edit& edit) override {
+        if constexpr (operation_of<Function, T>) {
+            record<typename T::operation>(edit, function_);
+            return true;
+        } else if constexpr (requires { function_.at_time(edit.stamp); }) {
+            record(edit, function_.at_time(edit.stamp));
+            return true;
+        } else if constexpr (recordable<T>) {
+            recording recorded{edit};
+            recorder<T> editor = make_recorder<T>(recorded);
+            try {
+                if constexpr (std::invocable<Function&, recorder<T>&, crdt::timestamp>) {
+                    function_(editor, crdt::timestamp(edit.stamp));
+                } else if constexpr (std::invocable<Function&, recorder<T>&>) {
+                    function_(editor);
+                } else {
+                    recorded.needs_state = true;
+                }
+            } catch (...) {
+                // The call with the state may not throw.
+                if (!recorded.needs_state) {
+                    throw;
+                }
+            }
+            return !recorded.needs_state;
+        } else {
+            return false;
         }
     }
 

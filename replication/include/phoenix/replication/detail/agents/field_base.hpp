@@ -17,11 +17,15 @@
 
 namespace phoenix::replication::agents {
 
-inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
-
 namespace detail {
 struct field_access;
-}
+
+/// The parts of a field that its tasks keep.
+struct field_handle {
+    std::shared_ptr<field_slot> slot;
+    shared_floor floor;
+};
+} // namespace detail
 
 class field_base {
 public:
@@ -33,25 +37,23 @@ public:
     [[nodiscard]] std::vector<node_id> replicas() const;
 
     /// Empties the field. Completes like an update, and is accepted while the memory is full.
-    /// In the tiers `crdt` and `persistent`, updates that this node has not seen survive. A type that is not
-    /// crdt::removable loses these, too, and leaves a small record for ever.
-    [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
-                                             net::nanoseconds timeout = default_timeout);
-
-    [[nodiscard]] net::task<result<>> remove(net::nanoseconds timeout) {
-        return remove(consistency_level::local, timeout);
-    }
+    /// In the tiers `crdt` and `persistent`, updates that the replica has not seen survive, and a type that is not
+    /// crdt::removable is rejected with errc::unsupported_type.
+    [[nodiscard]] net::task<result<raft::operation_id>> remove(const call_options& options = {});
 
     /// Makes the field expire after this time, at most 100 years. Completes like an update. The value is false if the
     /// field is empty. Updates keep the deadline, unless the policy has a TTL or the tier is `cache`. Rejected for a
     /// type that could not have a TTL.
-    [[nodiscard]] net::task<result<bool>>
-    expire_after(std::chrono::microseconds time, const consistency_level& wanted = consistency_level::local,
-                 net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<bool>> expire_after(std::chrono::microseconds time,
+                                                       const call_options& options = {});
 
     /// Like expire_after(), but removes the deadline. Rejected if the policy has a TTL.
-    [[nodiscard]] net::task<result<bool>> persist(const consistency_level& wanted = consistency_level::local,
-                                                  net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<bool>> persist(const call_options& options = {});
+
+    /// Settles an update of a consensus field whose outcome is unknown, on any node. `which` is the value in its result.
+    /// Returns `ok` if the update was applied, and `rejected` if it never will be. Fails like raft::group::resolve().
+    /// The outcome stays `unknown` for the empty id, which the other tiers and a stopping node return.
+    [[nodiscard]] net::task<result<>> resolve(raft::operation_id which, const call_options& options = {});
 
 protected:
     field_base() = default;
@@ -67,6 +69,8 @@ protected:
         return *slot_;
     }
 
+    [[nodiscard]] const detail::shared_floor& floor() const noexcept { return floor_; }
+
 private:
     friend detail::field_access;
 
@@ -77,11 +81,19 @@ private:
     /// The position in the struct. Set only in the schema's own instance of the struct.
     std::size_t position_ = 0;
     std::shared_ptr<detail::field_slot> slot_;
+    detail::shared_floor floor_;
 };
 
 /// The private parts of a field, for schemas, agents and snapshots.
 struct detail::field_access {
-    [[nodiscard]] static auto& slot(field_base& field) noexcept { return field.slot_; }
+    static void bind(field_base& field, std::shared_ptr<field_slot> slot) {
+        field.floor_ = slot->make_floor();
+        field.slot_ = std::move(slot);
+    }
+
+    [[nodiscard]] static field_handle handle(const field_base& field) {
+        return {bound_slot(field), field.floor_};
+    }
 
     /// Throws like field_base::any_slot().
     [[nodiscard]] static std::shared_ptr<field_slot> bound_slot(const field_base& field) {

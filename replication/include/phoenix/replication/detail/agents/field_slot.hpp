@@ -10,9 +10,10 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/policy.hpp>
-#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/detail/agents/cell_type.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <chrono>
@@ -24,6 +25,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication::agents::detail {
 
@@ -31,6 +33,7 @@ class field_cell;
 class field_slot;
 class tier_backend;
 struct field_context;
+struct read_floor;
 
 /// A value in the form of crdt::write_value().
 using encoded_value = std::string;
@@ -118,6 +121,34 @@ struct cell_change {
     write_time time = {};
 };
 
+/// An update of a cell, in the form in which a replica gets it from another node.
+struct cell_edit {
+    static constexpr bool is_memberwise = true;
+
+    enum class action : std::uint8_t {
+        none,
+        operations, ///< each part is an operation of the CRDT; an empty one stands for remove_all()
+        delta,      ///< the part is a delta of the CRDT, made under the replica's identity
+        value,      ///< the part is a plain value, in the form of a cache entry
+        remove,
+        deadline, ///< the part is the new deadline
+    };
+
+    action what = action::none;
+    std::vector<std::string> parts = {};
+    /// For a plain value.
+    write_kind kind = write_kind::set;
+    /// The sender's time. In operations, the replica replaces it by its own.
+    crdt::timestamp stamp = {};
+};
+
+/// A cell as it was read from a replica.
+struct cell_base {
+    const stored_object& cell;
+    const crdt::replica_id& copy;
+    bool is_expired;
+};
+
 /// An update, in the form that each tier needs. The functions may throw `refusal`.
 class field_operation : public net::detail::pooled {
 public:
@@ -126,6 +157,10 @@ public:
     virtual void apply_locally(const crdt::replica_id& writer) = 0;
     virtual void apply_to_cell(const cell_change& context) = 0;
     [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) = 0;
+
+    /// Fills `edit` for a replica. `base` is null at first; the result is false if the operation needs one. After an
+    /// exception, `edit` has the changes that are to stay.
+    [[nodiscard]] virtual bool describe(cell_edit& /*edit*/, const cell_base* /*base*/) { return true; }
 
     /// `entry` is empty if the cache has none.
     [[nodiscard]] virtual encoded_state apply_to_cached(encoded_view /*entry*/) { return {}; }
@@ -138,12 +173,11 @@ public:
 
     [[nodiscard]] virtual bool is_removal() const noexcept { return false; }
 
-    /// True if the operation is a part of the removal of the whole agent.
-    [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
-
     /// False if the last application has left the value as readers saw it. It then renews no TTL, and leaves the
     /// agent's version as it is. A cell does not rely on this for a CRDT, since it sees the delta.
     bool is_modification = true;
+    /// If the outcome in the tier `consensus` is unknown: the proposal that contains the operation.
+    raft::operation_id proposal;
 };
 
 template <class Operation>
@@ -171,6 +205,9 @@ struct field_source {
     /// For the tiers `consensus` and `cache`.
     encoded_view bytes = {};
 };
+
+/// Null unless the field is in a keyspace. Each handle has its own: see field_cell::admit().
+using shared_floor = std::shared_ptr<read_floor>;
 
 enum class removal_scope : std::uint8_t { field, agent };
 
@@ -211,36 +248,42 @@ public:
 
     // --- Updates. Exceptions of the user's function propagate.
 
-    [[nodiscard]] net::task<result<>> update(std::unique_ptr<field_operation> change,
-                                             consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<raft::operation_id>> update(std::unique_ptr<field_operation> change,
+                                                               call_options options);
 
-    /// See field_base::remove() and agent::remove(). The latter ignores `wanted` in the tiers that have no levels.
-    [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
-                                             net::nanoseconds timeout);
+    /// See field_base::remove() and agent::remove().
+    [[nodiscard]] net::task<result<raft::operation_id>> remove(removal_scope scope,
+                                                               const call_options& options);
+
+    /// Returns the refusal of remove() for the field's type and tier, if there is one.
+    [[nodiscard]] result<> check_removable() const;
 
     /// See field_base::expire_after(). Without `time`, removes the deadline.
     [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                                       consistency_level wanted, net::nanoseconds timeout);
+                                                       call_options options);
 
     /// See field::acquire().
-    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, call_options options);
+
+    /// Returns the operation for an edit of the field's content, which must outlive it. Throws `refusal`.
+    [[nodiscard]] virtual std::unique_ptr<field_operation> operation_for(const cell_edit& edit) = 0;
 
     /// Puts the key in front of the reason of a failure.
     result<> named(result<> status) const;
 
     // --- Reads.
 
+    /// Returns the floor for a new handle.
+    [[nodiscard]] shared_floor make_floor() const;
+
     /// Returns nothing if locate() must be awaited.
-    [[nodiscard]] std::optional<field_source> try_locate(const consistency_level& wanted);
+    [[nodiscard]] std::optional<field_source> try_locate(const call_options& options, read_floor* floor);
 
-    [[nodiscard]] net::task<result<field_source>> locate(consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<field_source>> locate(call_options options, shared_floor floor = nullptr);
 
-    /// Returns the value that this node holds, without asking other nodes. Returns nothing if until_held() must be
-    /// awaited first.
-    [[nodiscard]] std::optional<field_source> held();
-
-    /// Also fetches the present value, if only other nodes keep it.
-    [[nodiscard]] net::task<result<>> until_held(net::monotonic_time deadline);
+    /// Returns the value that this node holds, without asking other nodes. Returns nothing if a locate() at the level
+    /// `local` must be awaited first.
+    [[nodiscard]] std::optional<field_source> held(read_floor* floor = nullptr);
 
     /// True if this node holds a value of the field. Ignores the cache.
     [[nodiscard]] bool has_value();
@@ -258,8 +301,8 @@ public:
     }
 
     /// Resolves a conflict in favour of one of its writes.
-    [[nodiscard]] virtual net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
-                                                   net::nanoseconds timeout);
+    [[nodiscard]] virtual net::task<result<raft::operation_id>> keep(std::uint64_t ticket, std::size_t write,
+                                                                     call_options options);
 
     // --- Subscribers (field_watch.hpp).
 
@@ -299,8 +342,7 @@ private:
     /// True while updates must wait for the node to load. Only then does it know the field's cell, and its disputes.
     [[nodiscard]] bool must_load() const noexcept;
     void check_declaration() const;
-    void check_level(const consistency_level& wanted) const;
-    result<> failed_read(const refusal& why) const;
+    void check_options(const call_options& options) const;
 
     field_context& context_;
     const field_definition& field_;

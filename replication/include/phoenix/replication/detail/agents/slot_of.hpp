@@ -86,11 +86,11 @@ void refuse_assignment() {
 
 /// Reads a field, and returns the result of `use(source)`.
 template <class Use, class Value = std::invoke_result_t<Use&, const field_source&>>
-[[nodiscard]] net::task<result<Value>> visit(field_slot* slot, Use use, consistency_level wanted,
-                                             net::nanoseconds timeout) {
-    std::optional<field_source> source = slot->try_locate(wanted);
+[[nodiscard]] net::task<result<Value>> visit(field_slot* slot, shared_floor floor, Use use,
+                                             call_options options) {
+    std::optional<field_source> source = slot->try_locate(options, floor.get());
     if (!source) {
-        result<field_source> found = co_await slot->locate(wanted, timeout);
+        result<field_source> found = co_await slot->locate(options, floor);
         if (!found) {
             co_return result<>(std::move(found));
         }

@@ -115,12 +115,13 @@ public:
     static void define(field_definition& field);
 
     [[nodiscard]] std::optional<field_conflict> conflict(const field_source& source) override;
-    [[nodiscard]] net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
-                                           net::nanoseconds timeout) override;
+    [[nodiscard]] net::task<result<raft::operation_id>> keep(std::uint64_t ticket, std::size_t write,
+                                                             call_options options) override;
+    [[nodiscard]] std::unique_ptr<field_operation> operation_for(const cell_edit& edit) override;
 
     /// Resolves a conflict in favour of a new value.
-    [[nodiscard]] net::task<result<>> decide(std::uint64_t ticket, encoded_value chosen,
-                                             net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<raft::operation_id>> decide(std::uint64_t ticket, encoded_value chosen,
+                                                               const call_options& options);
 
 protected:
     class any_operation : public field_operation {
@@ -128,6 +129,7 @@ protected:
         void apply_to_cell(const cell_change& context) final;
         [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) final;
         [[nodiscard]] encoded_state apply_to_cached(encoded_view entry) final;
+        [[nodiscard]] bool describe(cell_edit& edit, const cell_base* base) final;
 
     protected:
         explicit any_operation(any_value_slot& slot) noexcept : slot_(slot) {}
@@ -170,7 +172,7 @@ protected:
     private:
         /// `Register` is value_register, which stays out of this header.
         template <class Register>
-        [[nodiscard]] written_value replace(const Register& stored);
+        [[nodiscard]] written_value replace(const Register& stored, node_id writer);
         void apply_to_merged(const cell_change& context);
     };
 
@@ -182,6 +184,7 @@ protected:
 
 private:
     class decision;
+    class received;
 };
 
 template <crdt::byte_value T>

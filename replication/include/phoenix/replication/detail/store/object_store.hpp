@@ -336,11 +336,6 @@ public:
         return objects_.find(type, key);
     }
 
-    // --- Changes that another node computes under this store's identity.
-
-    /// Unpacks an object. Its is_lent() is then true until its next local change, or until it is packed or relocated.
-    const stored_object& lend(std::size_t index);
-
     /// Counts this node's answers to barriers. Each promises that later writes have seen the removals in the store.
     void note_barrier() noexcept { ++barriers_; }
 

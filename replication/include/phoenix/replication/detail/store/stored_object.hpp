@@ -136,9 +136,6 @@ public:
     /// True if the object is among object_store::sorted_pending().
     [[nodiscard]] bool is_pending() const noexcept { return is_pending_; }
 
-    /// See object_store::lend().
-    [[nodiscard]] bool is_lent() const noexcept;
-
     /// The number of the object's last change (object_store::changes).
     [[nodiscard]] std::uint64_t changed() const noexcept {
         return std::uint64_t{changed_high_} << 32 | changed_low_;
@@ -336,7 +333,6 @@ private:
     bool is_guest_ = false;
     /// True if the state may have changed without a change number since the object entered the working set.
     bool is_cleaned_ = false;
-    bool is_lent_ = false;
 };
 
 inline const unpacked_object& stored_object::unpacked() const noexcept {
@@ -354,10 +350,6 @@ inline const unpacked_object& stored_object::unpacked() const noexcept {
 
 inline std::uint64_t stored_object::deadline() const {
     return is_packed() ? packed_deadline() : unpacked().deadline();
-}
-
-inline bool stored_object::is_lent() const noexcept {
-    return !is_packed() && unpacked().is_lent_;
 }
 
 } // namespace phoenix::replication
