@@ -18,6 +18,7 @@ namespace phoenix::replication::agents::detail {
 namespace {
 
 constexpr std::chrono::milliseconds voters_poll(10);
+constexpr std::chrono::milliseconds resolve_pause(20);
 constexpr std::chrono::milliseconds claim_length_min(200);
 
 constexpr const char* not_in_group =
@@ -359,11 +360,14 @@ net::task<bool> raft_backend::attempt() {
         const bool is_unknown = sent.outcome == outcome::unknown;
         const bool has_lost = sent.error == errc::conflict;
         const bool can_go_on = has_lost || (!sent && (now >= until || (is_resolved && !is_unknown)));
+        const bool can_settle = is_unknown && sent.error != errc::outcome_expired;
         for (const auto& each : batch) {
             each->is_sent = is_unknown;
+            // The kv settles a commit only until the earliest deadline, and resolve() gives up with its leader.
+            const bool waits = can_settle && (is_resolved || each->deadline > until);
             if (has_lost && now >= each->deadline) {
                 each->end(result<>::rejected(errc::conflict, "other nodes kept changing the field"));
-            } else if (!can_go_on || now >= each->deadline) {
+            } else if (!(can_go_on || waits) || now >= each->deadline) {
                 each->end({sent, is_unknown ? id : raft::operation_id()});
             }
         }
@@ -371,7 +375,13 @@ net::task<bool> raft_backend::attempt() {
         if (!is_unknown || batch.empty()) {
             co_return !has_lost;
         }
+        const bool has_failed_early = now < until;
         until = earliest();
+        if (has_failed_early) {
+            const net::nanoseconds pause =
+                std::min<net::nanoseconds>(resolve_pause, context_.time_left(until));
+            co_await net::sleep_for(pause);
+        }
         sent = co_await context_.agreed.resolve(id, context_.time_left(until));
     }
 }
