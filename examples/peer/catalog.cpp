@@ -167,7 +167,7 @@ private:
 
     /// Needs a majority, so that two sides of a partition cannot activate different releases.
     net::task<result<>> activate(std::string release) {
-        co_return co_await settings_.put("release", release, timeout_);
+        co_return co_await settings_.put("release", release, call_options(timeout_));
     }
 
     /// Reads only this node's copies, so balancers get an answer during a partition, although it may be stale.

@@ -295,8 +295,8 @@ BOOST_FIXTURE_TEST_CASE(a_wrong_join_in_a_resettable_is_logged_with_its_key, mer
             }
         });
     }
-    BOOST_TEST(await(one, near.update(here, "placed", 1, consistency_level::local, 1s)).is_ok());
-    BOOST_TEST(await(two, far.update(there, "placed", 2, consistency_level::local, 1s)).is_ok());
+    BOOST_TEST(await(one, near.update(here, "placed", 1, 1s)).is_ok());
+    BOOST_TEST(await(two, far.update(there, "placed", 2, 1s)).is_ok());
     world.run_for(2min);
     const auto is_logged = [&](const std::string& key) {
         const std::string text = "different values for '" + key + "'";
