@@ -316,6 +316,9 @@ BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
         BOOST_TEST(value_of(1, number.read()) == 1);
         world.run_for(400ms);
         BOOST_TEST(!value_of(1, number.find()));
+        apply(1, number.set(2));
+        BOOST_TEST(value_of(1, number.expire_after(0s)));
+        BOOST_TEST(!value_of(1, number.find()));
     }
     expect_nothing_left();
 }

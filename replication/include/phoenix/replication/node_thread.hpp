@@ -331,6 +331,12 @@ public:
     /// Like increment(), but subtracts `amount`.
     template <detail::checked_crdt Counter = counter>
     result<> decrement(std::string_view key, std::int64_t amount = 1) {
+        if constexpr (requires { typename Counter::operation; }) {
+            // Otherwise, the call would succeed whenever it shares a sum with a larger increment.
+            static_assert(
+                std::is_constructible_v<typename Counter::operation, crdt::counter_operations::decrement>,
+                "decrement() expects a counter that can go down");
+        }
         return submit(key, {&detail::apply_increment<Counter>, -checked_amount("decrement", amount),
                             detail::no_lifetime});
     }

@@ -215,11 +215,14 @@ net::task<result<>> raft_backend::commit_operation(field_operation* change, fiel
 
 net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::microseconds> time,
                                                    field_call call) {
-    const expiry ends = time ? expiry::after(std::max(*time, std::chrono::microseconds(1))) : expiry::never();
+    const expiry ends = time ? expiry::after(*time) : expiry::never();
     bool exists = false;
     const step work = [&](draft& target) {
         exists = !target.field.state.empty();
-        if (exists) {
+        if (exists && ends.lifetime().count() == 0) {
+            // A later update of the same commit must begin with an empty field, and not inherit this deadline.
+            target = {{}, expiry::never(), true};
+        } else if (exists) {
             target.field.is_deadline_chosen = target.is_changed = true;
             target.ends = ends;
         }
