@@ -27,6 +27,16 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+/// An empty round trip in the lane of the requests.
+constexpr wire_method drain_method{"phoenix.keyspace.drain", 1};
+
+/// The time for which a node that stops waits for the requests of a silent peer.
+constexpr net::nanoseconds drain_timeout = std::chrono::milliseconds(500);
+
+} // namespace
+
 struct keyspace_service::parts {
     struct hosted_keyspace {
         hosted_keyspace(parts& all, const keyspace_options& options)
@@ -103,6 +113,17 @@ struct keyspace_service::parts {
         }
     }
 
+    /// Called once this node has announced its stop. A peer answers after it has read that, and behind its last request.
+    /// A write that was still on its way when the link closed would have the outcome `unknown`.
+    void begin_drain(net::monotonic_time now) {
+        drain_deadline = net::later(now, drain_timeout);
+        for (const auto& [link, peer] : shared.links) {
+            ++undrained_links;
+            shared.calls->start<codec::rpc_value>(link, drain_method, codec::rpc_value(), drain_timeout,
+                                                  [this](const result<>& /*reply*/) { --undrained_links; });
+        }
+    }
+
     void send_envelopes(protocol_output& out) {
         const delta_options& node = shared.node.shard.delta;
         for (const auto& [link, frames] : std::exchange(shared.shard_frames, {})) {
@@ -143,6 +164,10 @@ struct keyspace_service::parts {
     subscription inspecting;
     subscription serving;
     subscription serving_watches;
+    subscription serving_drains;
+    /// Set by begin_drain().
+    std::optional<net::monotonic_time> drain_deadline;
+    std::size_t undrained_links = 0;
     /// Null unless the service runs.
     net::scope* tasks = nullptr;
     leaving_step leaving = leaving_step::none;
@@ -222,6 +247,10 @@ void keyspace_service::attach(const node_context& node) {
         shard_inspection::ask_method, std::bind_front(&parts::ask_copy, parts_.get()));
     parts_->serving = parts_->serve(parts_->shared.method());
     parts_->serving_watches = parts_->serve(detail::watch_method);
+    parts_->serving_drains = parts_->shared.calls->serve<codec::rpc_value>(
+        drain_method, [calls = parts_->shared.calls](const rpc_call& call, const codec::rpc_value& empty) {
+            calls->reply(call.id, empty);
+        });
 }
 
 net::task<> keyspace_service::run() {
@@ -322,6 +351,9 @@ void keyspace_service::tick(net::monotonic_time now, protocol_output& out) {
     // the role that this node has announced last.
     parts_->send_envelopes(out);
     out.take_from(shared.out);
+    if (shared.is_stopping && !parts_->drain_deadline) [[unlikely]] {
+        parts_->begin_drain(now);
+    }
 }
 
 net::monotonic_time keyspace_service::next_tick() const noexcept {
@@ -350,7 +382,9 @@ std::uint64_t keyspace_service::bulk_window() const noexcept {
 
 bool keyspace_service::delays_stop() const noexcept {
     const bool is_unaware = others_->phase() == codec::node_phase::stopping && !parts_->shared.is_stopping;
-    return is_unaware || std::ranges::any_of(parts_->spaces, [](const auto& each) {
+    const bool is_draining =
+        parts_->undrained_links > 0 && parts_->shared.node.loop->now() < parts_->drain_deadline;
+    return is_unaware || is_draining || std::ranges::any_of(parts_->spaces, [](const auto& each) {
                return each.second.machine.delays_stop();
            });
 }

@@ -131,6 +131,8 @@ BOOST_AUTO_TEST_CASE(after_a_pause_an_answer_behind_a_backlog_beats_its_deadline
     test_cluster cluster(1, roomy);
     test_node& one = cluster.add();
     test_node& two = cluster.add();
+    // Otherwise, most of the backlog and the answer would wait at their sender.
+    two.options.tuning.session.bulk_delay = 0s;
     cluster.world.run_for(1s);
     const subscription serving = two->rpc().serve(echo, &echo_despite_cancellation);
     const auto pending = cluster.spawn(one, one->rpc().call(2, echo, "tea", 3s));

@@ -61,7 +61,8 @@ agent_watch::fingerprint agent_watch::reported(std::size_t index, std::string_vi
 
 void agent_watch::report(std::size_t index, std::string_view key, fingerprint content, bool has_expired) {
     const std::string_view agent = field_slot::agent_in(key);
-    if (sources_.empty() || (content != unhashed && content == reported(index, agent))) {
+    if (sources_.empty() || !agent.starts_with(prefix_) ||
+        (content != unhashed && content == reported(index, agent))) {
         return;
     }
     agent_event event{.agent = agent, .field = fields_[index]->name, .has_value = content != absent};
@@ -89,9 +90,10 @@ void agent_watch::report(std::size_t index, std::string_view key, fingerprint co
 void agent_watch::follow_cells(std::size_t index) {
     const field_definition& field = *fields_[index];
     keyspace* const space = context_.spaces[field.index];
+    // The prefix stays out of the request: a keyspace would take it for a whole id, and watch only the shard of that id.
     // The watch needs no copies. But among the ordinary objects, it shares its patches with the subscribers of fields.
     replication::detail::follow_request request{.type = field.stored,
-                                                .key = field_slot::key_of(field.name, prefix_),
+                                                .key = field_slot::key_of(field.name, {}),
                                                 .is_prefix = true,
                                                 .wants_expiry = true,
                                                 .snapshot = space != nullptr ? &copy_no_cell : &copy_any_cell,
