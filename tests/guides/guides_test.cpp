@@ -231,7 +231,8 @@ net::task<> run_jobs(raft::kv jobs, const raft::kv::held_lease& held) {
         if (taken) {
             co_await run_job(job.value);
             raft::kv::transaction finish;
-            finish.expect(held.lease()).remove(job.key).remove(claim);
+            // A job that was submitted again meanwhile stays.
+            finish.expect(held.lease()).expect(job.key, job.revision).remove(job.key).remove(claim);
             const auto finished = co_await jobs.commit(finish, patient);
             std::cout << job.key << ": " << to_string(finished) << '\n';
         }

@@ -297,10 +297,42 @@ BOOST_FIXTURE_TEST_CASE(a_handle_reads_no_older_value_after_its_replica_has_chan
         BOOST_TEST(says(text_of(user, reader.number.read(300ms)), {"rejected", "this handle has read"}));
     }
     BOOST_TEST((await(user, reader.snapshot(300ms)).error == errc::unavailable));
+    const auto add_ten = [](int& number) {
+        number += 10;
+    };
+    BOOST_TEST(
+        says(text_of(user, reader.number.update(add_ten, 300ms)), {"rejected", "this handle has read"}));
     world.rejoin(machine(ahead));
     testing::heal(node(ahead), behind);
     propagate();
     BOOST_TEST(value_of(user, reader.number.read()) == 2);
+}
+
+BOOST_FIXTURE_TEST_CASE(overlapping_updates_keep_their_order_on_a_node_that_is_no_replica, factor_lab) {
+    agent<worker>& writer = on(user);
+    const auto assign = [](int& number) {
+        number = 9;
+    };
+    const auto& first = begin(user, writer.number.update(assign));
+    const auto& second = begin(user, writer.number.remove());
+    await([&] { return first && second; });
+    BOOST_TEST((first->is_ok() && second->is_ok()));
+    BOOST_TEST(!value_of(user, writer.number.find(all)));
+}
+
+BOOST_FIXTURE_TEST_CASE(the_tasks_of_a_field_may_outlive_its_agent, factor_lab) {
+    for (const node_id id : {user, replicas[0]}) {
+        // Each temporary is destroyed before its task begins.
+        const auto number = [&] {
+            return node(id).open_agent<worker>("8").number;
+        };
+        auto writing = number().set(5, all);
+        BOOST_TEST(await(id, std::move(writing)).is_ok());
+        auto reading = number().read(all);
+        BOOST_TEST(value_of(id, std::move(reading)) == 5);
+        auto removing = number().remove(all);
+        BOOST_TEST(await(id, std::move(removing)).is_ok());
+    }
 }
 
 /// replicas[1] collects its tombstones long before replicas[0] does.

@@ -321,8 +321,8 @@ public:
         requires expirable<stored_type<Counter>>
     result<> increment(std::string_view key, std::int64_t amount, expiry ends) {
         const std::int64_t added = checked_amount("increment", amount);
-        if (!ends.keeps_deadline()) {
-            // A sum has only the lifetime of its first increment.
+        if (!ends.keeps_deadline() || added == 0 || ends.lifetime().count() == 0) {
+            // A sum has only the lifetime of its first increment, which must leave a counter with that deadline.
             return update<Counter>(std::string(key), [added](auto count) { count.increment(added); }, ends);
         }
         return submit(key, {&detail::apply_increment<Counter>, added, ends.lifetime()});

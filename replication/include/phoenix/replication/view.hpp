@@ -634,7 +634,7 @@ public:
 
     /// Makes one read of the latest state, and returns a copy of the result. A single object offers value(), get_or(),
     /// contains(), size() and empty(), if its type has them. A prefix or a table offers get(), contains(), for_each()
-    /// and size(); its get() returns a plain value, or offers the reads of a single object. All else needs read().
+    /// (a table also size()); get() returns a plain value, or offers the reads of a single object. All else needs read().
     [[nodiscard]] auto operator->() const { return detail::reader_of(Pinned(*state_)); }
 
 private:

@@ -225,6 +225,17 @@ net::task<> field_cell::catch_up(read_floor* floor, net::monotonic_time deadline
     }
 }
 
+net::task<> field_cell::reach_floor(const field_operation* change, net::monotonic_time deadline) {
+    if (change->floor == nullptr || change->is_blind()) {
+        co_return;
+    }
+    // A function that started from an older value would replace the one that its caller has seen.
+    read_floor needed = *change->floor;
+    for (refresh(); !is_known() || !admit(needed);) {
+        co_await catch_up(&needed, deadline);
+    }
+}
+
 // --- Changes.
 
 net::task<net::semaphore::permit> field_cell::until_sole_writer(net::monotonic_time deadline) {
@@ -275,6 +286,10 @@ net::task<result<sent_update>> field_cell::send(field_operation* change, causal_
     // The replica must have the changes that were made in this node's copy, if there is one.
     awaited.merge(home_.receipt().token.value_or(causal_token()));
     causal_token token;
+    if (conditional_writer_.available() == 0) {
+        // An update that needs only one round trip would otherwise overtake an earlier one.
+        permit = co_await until_sole_writer(deadline);
+    }
     for (bool needs_state = false;; needs_state = true) {
         if (needs_state) {
             if (!permit) {
@@ -287,9 +302,15 @@ net::task<result<sent_update>> field_cell::send(field_operation* change, causal_
             if (!fresh) {
                 co_return fresh;
             }
+            if (!is_here()) {
+                co_await reach_floor(change, deadline);
+            }
         }
         if (!describe(*change, needs_state, request, failure)) {
             continue;
+        }
+        if (!needs_state) {
+            permit.reset();
         }
         if (request.edit.what == cell_edit::action::none) {
             written =

@@ -109,6 +109,10 @@ public:
     /// Looks for a replica that has all that the floor's copy had, so that admit() can succeed. Throws `refusal`.
     [[nodiscard]] net::task<> catch_up(read_floor* floor, net::monotonic_time deadline);
 
+    /// Waits until the accessors show no older state than the handle of an update has read. Unlike a read, it leaves
+    /// the floor as it is. Throws `refusal`. Precondition: is_known().
+    [[nodiscard]] net::task<> reach_floor(const field_operation* change, net::monotonic_time deadline);
+
     // --- Waiting. The first two throw `refusal`.
 
     /// Waits until the node has loaded its ordinary objects, and knows the members.

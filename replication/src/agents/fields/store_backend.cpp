@@ -18,6 +18,10 @@ namespace {
     return by_kind[static_cast<std::size_t>(wanted.which())];
 }
 
+[[nodiscard]] bool has_read_elsewhere(const field_operation& change) noexcept {
+    return change.floor != nullptr && change.floor->fetched != nullptr;
+}
+
 } // namespace
 
 consistency_level store_backend::promised_level() const noexcept {
@@ -49,7 +53,7 @@ bool store_backend::apply_own(field_operation& change, bool is_awaited) {
 }
 
 tier_backend::pending_update store_backend::update(field_operation& change, const field_call& call) {
-    if (!cell_.is_changed_here() || call.token != nullptr) {
+    if (!cell_.is_changed_here() || call.token != nullptr || has_read_elsewhere(change)) {
         return apply_anywhere(&change, call, false);
     }
     const bool is_awaited = !promised_level().is_local() || !call.wanted.is_local();
@@ -68,6 +72,9 @@ net::task<result<>> store_backend::apply_anywhere(field_operation* change, field
         if (!reached) {
             co_return reached;
         }
+    }
+    if (cell_.is_changed_here() && has_read_elsewhere(*change)) {
+        co_await cell_.reach_floor(change, call.deadline);
     }
     result<sent_update> applied;
     if (cell_.is_changed_here()) {

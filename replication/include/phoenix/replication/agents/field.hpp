@@ -19,7 +19,7 @@
 // consensus field with a level other than `local` or `majority`.
 //
 // Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a field only on its
-// node's thread. Its agent must outlive its tasks.
+// node's thread. Its tasks keep it open, so they may outlive the agent.
 #pragma once
 
 #include <phoenix/crdt/append_log.hpp>
@@ -359,7 +359,7 @@ public:
     [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, const call_options& options = {})
         requires gives_rights<T>
     {
-        return slot().acquire(amount, options);
+        return detail::keep_open(shared_slot(), slot().acquire(amount, options));
     }
 
     // --- Reads. If the tier or the level cannot answer in time, they are rejected, with a default-constructed value.
@@ -434,7 +434,7 @@ public:
     conflict(const call_options& options = {}) const
         requires(!detail::mergeable<T>)
     {
-        const auto look_up = [from = &slot()](const detail::field_source& source) {
+        const auto look_up = [from = shared_slot()](const detail::field_source& source) {
             std::optional<field_conflict> found = from->conflict(source);
             return found ? std::optional(conflict_of<T>{*std::move(found), from->siblings(source)})
                          : std::nullopt;
@@ -449,7 +449,8 @@ public:
                                                                 const call_options& options = {})
         requires(!detail::mergeable<T>)
     {
-        return slot().decide(found.ticket, detail::to_bytes(value), options);
+        return detail::keep_open(shared_slot(),
+                                 slot().decide(found.ticket, detail::to_bytes(value), options));
     }
 
     /// A copy is a handle on the same field.
@@ -503,12 +504,18 @@ private:
 
     [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
 
+    [[nodiscard]] std::shared_ptr<slot_type> shared_slot() const {
+        return std::static_pointer_cast<slot_type>(detail::field_access::bound_slot(*this));
+    }
+
     template <class Operation, class Argument>
     [[nodiscard]] net::task<result<raft::operation_id>> apply(Argument&& argument,
                                                               const call_options& options) {
         slot_type& target = slot();
         std::unique_ptr<detail::field_operation> change(
             new Operation(target, std::forward<Argument>(argument)));
+        change->owner = detail::field_access::bound_slot(*this);
+        change->floor = floor();
         return target.update(std::move(change), options);
     }
 
@@ -527,7 +534,7 @@ private:
     /// Reads the field, and returns the result of `use(value)`. The value is null if the field is empty.
     template <class Use>
     [[nodiscard]] auto with_value(Use use, const call_options& options) const {
-        auto call = [from = &slot(), use = std::move(use)](const detail::field_source& source) mutable {
+        auto call = [from = shared_slot(), use = std::move(use)](const detail::field_source& source) mutable {
             return use(from->value(source));
         };
         return detail::visit(&slot(), floor(), std::move(call), options);

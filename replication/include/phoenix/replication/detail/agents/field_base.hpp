@@ -25,6 +25,13 @@ struct field_handle {
     std::shared_ptr<field_slot> slot;
     shared_floor floor;
 };
+
+/// Lets `work` outlive the last handle on a field.
+template <class Result>
+[[nodiscard]] net::task<Result> keep_open([[maybe_unused]] std::shared_ptr<field_slot> slot,
+                                          net::task<Result> work) {
+    co_return co_await std::move(work);
+}
 } // namespace detail
 
 class field_base {

@@ -178,6 +178,9 @@ public:
     bool is_modification = true;
     /// If the outcome in the tier `consensus` is unknown: the proposal that contains the operation.
     raft::operation_id proposal;
+    /// Keep the field open while the update lasts, and name the state that its handle has read. Both may be null.
+    std::shared_ptr<field_slot> owner;
+    std::shared_ptr<read_floor> floor;
 };
 
 template <class Operation>
