@@ -7,6 +7,8 @@
 // A write without an expiry keeps the deadline or the lease that its key has.
 #pragma once
 
+#include <phoenix/config.hpp>
+
 #include <chrono>
 #include <cstdint>
 
