@@ -117,7 +117,8 @@ private:
 
 } // namespace
 
-std::set<std::string> defects_of(const tls_credentials& credentials, std::chrono::sys_seconds when) {
+[[gnu::cold]] std::set<std::string> defects_of(const tls_credentials& credentials,
+                                               std::chrono::sys_seconds when) {
     defect_finder finder(when);
     for (const tls_identity& each : credentials.identities) {
         finder.check_chain(parse_chain(each.certificates));

@@ -20,7 +20,7 @@ int accept_any_name(SSL* /*ssl*/, int* /*alert*/, void* /*user*/) noexcept {
 
 } // namespace
 
-tls_setup::tls_setup(const tls_credentials& credentials, tls_options options)
+[[gnu::cold]] tls_setup::tls_setup(const tls_credentials& credentials, tls_options options)
     : source_(credentials), options_(std::move(options)), context_(allocated(SSL_CTX_new(TLS_method()))) {
     options_.validate();
     ERR_clear_error();

@@ -167,7 +167,7 @@ public:
               [this](const rpc_call& call, const codec::rpc_value& body) { answer(call, body); })) {}
 
 private:
-    void answer(const rpc_call& call, const codec::rpc_value& body) {
+    [[gnu::cold]] void answer(const rpc_call& call, const codec::rpc_value& body) {
         auto query = crdt::decode<health_query>(body.value, crdt::unknown_members::skip);
         const net::monotonic_time now = core_.loop().now();
         if (!query.route.empty()) {

@@ -89,7 +89,7 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     return naming_option("node_options::listen", [&] { return net::endpoint::parse(address); });
 }
 
-void node_options::validate() const {
+[[gnu::cold]] void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
     expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");

@@ -77,7 +77,7 @@ namespace {
 
 } // namespace
 
-node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
+[[gnu::cold]] node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(validated(options).cluster), shared_settings_(options.shared_settings),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U),
       initial_members_(options.raft_members ? options.bootstrap_expect : 0), types_(std::move(types)),

@@ -14,7 +14,7 @@ namespace {
 
 using telemetry::metric_writer;
 
-void write_identity(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_identity(metric_writer& out, const node_status& status) {
     out.gauge("phoenix_node_info", "Always 1. The labels describe the node.")
         .add({{"cluster", status.cluster},
               {"driver", status.driver},
@@ -38,7 +38,7 @@ void write_identity(metric_writer& out, const node_status& status) {
     out.gauge("phoenix_objects", "Objects in the store.").add(status.objects);
 }
 
-void write_membership(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_membership(metric_writer& out, const node_status& status) {
     auto peers = out.gauge("phoenix_peers", "Other nodes that this node knows.");
     peers.add({{"state", "linked"}}, status.peer_counts.linked);
     peers.add({{"state", "unlinked"}}, status.peer_counts.unlinked);
@@ -61,7 +61,7 @@ void write_membership(metric_writer& out, const node_status& status) {
     writes.add({{"result", "rejected"}}, status.clients.rejected_writes);
 }
 
-void write_delta(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_delta(metric_writer& out, const node_status& status) {
     const delta_counters& counted = status.delta;
     out.gauge("phoenix_delta_pending_objects", "Objects with local changes that are in no batch yet.")
         .add(status.pending_objects);
@@ -88,7 +88,7 @@ void write_delta(metric_writer& out, const node_status& status) {
         .add(counted.stamps_refused);
 }
 
-void write_repair(metric_writer& out, const convergence_status& status) {
+[[gnu::cold]] void write_repair(metric_writer& out, const convergence_status& status) {
     out.counter("phoenix_repair_objects_total", "Objects that were repaired.").add(status.repaired);
     out.counter("phoenix_repair_busy_seconds_total", "Time spent on hashing, comparing and repairing.")
         .add(status.busy);
@@ -99,7 +99,7 @@ void write_repair(metric_writer& out, const convergence_status& status) {
         .add(status.converged_ratio());
 }
 
-void write_gc(metric_writer& out, const gc_status& status) {
+[[gnu::cold]] void write_gc(metric_writer& out, const gc_status& status) {
     out.gauge("phoenix_gc_removed_objects", "Objects that are removed but not yet collected.")
         .add(status.removed_objects);
     out.gauge("phoenix_gc_pinned_bytes", "A lower bound on the memory that garbage collection will free.")
@@ -127,7 +127,7 @@ void write_gc(metric_writer& out, const gc_status& status) {
         .add(status.reloads);
 }
 
-void write_durability(metric_writer& out, const durability_status& status) {
+[[gnu::cold]] void write_durability(metric_writer& out, const durability_status& status) {
     auto sizes = out.gauge("phoenix_disk_used_bytes", "Size of the journal and of the last snapshot.");
     sizes.add({{"file", "journal"}}, status.journal_bytes);
     sizes.add({{"file", "snapshot"}}, status.snapshot_bytes);
@@ -142,7 +142,7 @@ void write_durability(metric_writer& out, const durability_status& status) {
         .add(status.is_damaged);
 }
 
-void write_buffers(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_buffers(metric_writer& out, const node_status& status) {
     auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
     auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
     const auto add = [&](const char* name, const buffer_status& buffer) {
@@ -170,7 +170,7 @@ void write_buffers(metric_writer& out, const node_status& status) {
     }
 }
 
-void write_lag(metric_writer& out, const std::string& peer, const lag_status& lag) {
+[[gnu::cold]] void write_lag(metric_writer& out, const std::string& peer, const lag_status& lag) {
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_peer_backlog_batches", "Batches that the peer has not acknowledged.")
         .add(labels, lag.batches);
@@ -184,8 +184,8 @@ void write_lag(metric_writer& out, const std::string& peer, const lag_status& la
         .add({{"peer", peer}, {"reason", std::string(to_string(lag.reason))}}, 1);
 }
 
-void write_transfer(metric_writer& out, const std::string& peer, const char* direction,
-                    const std::optional<transfer_status>& transfer) {
+[[gnu::cold]] void write_transfer(metric_writer& out, const std::string& peer, const char* direction,
+                                  const std::optional<transfer_status>& transfer) {
     if (!transfer) {
         return;
     }
@@ -200,7 +200,7 @@ void write_transfer(metric_writer& out, const std::string& peer, const char* dir
         .add(labels, transfer->elapsed);
 }
 
-void write_link(metric_writer& out, const link_status& link) {
+[[gnu::cold]] void write_link(metric_writer& out, const link_status& link) {
     const std::string peer = std::to_string(link.peer.node);
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_link_info", "Always 1. The label 'software' has the peer's reported name and version.")
@@ -246,7 +246,7 @@ template <class Row>
 
 } // namespace
 
-void write_node_metrics(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_node_metrics(metric_writer& out, const node_status& status) {
     write_identity(out, status);
     write_membership(out, status);
     write_delta(out, status);
@@ -258,9 +258,9 @@ void write_node_metrics(metric_writer& out, const node_status& status) {
     write_buffers(out, status);
 }
 
-void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
-                               const wait_totals& reads, const wait_totals& tokens,
-                               std::uint64_t tokens_issued) {
+[[gnu::cold]] void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
+                                             const wait_totals& reads, const wait_totals& tokens,
+                                             std::uint64_t tokens_issued) {
     auto waits = out.counter("phoenix_consistency_waits_total", "Finished waits for a level or a token.");
     auto time = out.counter("phoenix_consistency_wait_seconds_total", "Time that these waits took.");
     const auto add = [&](const char* kind, const wait_totals& counted) {
@@ -274,7 +274,7 @@ void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals&
     out.counter("phoenix_tokens_issued_total", "Causal tokens that this node has issued.").add(tokens_issued);
 }
 
-void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
+[[gnu::cold]] void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
     out.counter("phoenix_loop_turns_total", "Iterations of the event loop.").add(counted.turns);
     out.counter("phoenix_loop_operations_total", "Operations on sockets and files.").add(counted.operations);
     out.counter("phoenix_loop_inline_completions_total", "Awaits that continued without suspending.")
@@ -282,7 +282,7 @@ void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted)
     out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
 }
 
-void write_peer_metrics(metric_writer& out, const node_status& status) {
+[[gnu::cold]] void write_peer_metrics(metric_writer& out, const node_status& status) {
     auto linked = out.gauge("phoenix_peer_linked", "1 if there is a link to the peer.");
     for (const peer_status& each : status.peers) {
         const std::string peer = std::to_string(each.replica.node);

@@ -93,8 +93,9 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
     return rows;
 }
 
-void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now, const replicator& delta,
-                   const mesh& sessions, const failure_detector& detector) {
+[[gnu::cold]] void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
+                                 const replicator& delta, const mesh& sessions,
+                                 const failure_detector& detector) {
     const member_list& members = delta.members();
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;
