@@ -174,6 +174,34 @@ BOOST_AUTO_TEST_CASE(a_raise_covers_the_numbers_of_a_group_whose_clock_was_ahead
     BOOST_TEST((error_of(jobs(1).watch_prefix("", floor.previous()).next()) == errc::compacted));
 }
 
+BOOST_AUTO_TEST_CASE(a_position_from_before_a_lost_raise_gets_an_error) {
+    start("");
+    work();
+    const std::uint64_t hour_us = 3'600'000'000;
+    await(1, jobs(1).raise_revisions(log_index(kv_position.value + hour_us))).throw_if_failed();
+    work();
+    restart_all();
+    BOOST_TEST((error_of(jobs(1).watch_prefix("", kv_position).next()) == errc::compacted));
+    raft::watch commands = printers.at(1).watch(log_index(own_position.value + hour_us));
+    BOOST_TEST((error_of(commands.next()) == errc::compacted));
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_lags_does_not_take_a_position_for_the_future) {
+    start("");
+    partition({1});
+    world.run_for(5s);
+    work();
+    const auto events = spawn(at(1), jobs(1).watch_prefix("", kv_position).next());
+    raft::watch commands = printers.at(1).watch(own_position);
+    const auto command = spawn(at(1), commands.next());
+    world.run_for(10s);
+    heal();
+    world.run_for(10s);
+    const std::vector<std::uint64_t> next = draw(2);
+    BOOST_TEST(await(events).at(0).revision.value == next[2]);
+    BOOST_TEST(await(command).index.value == next[4]);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::raft::testing::numbers

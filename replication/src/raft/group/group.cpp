@@ -1,5 +1,6 @@
 #include <phoenix/replication/raft/group.hpp>
 
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "base/cancellation_check.hpp"
@@ -10,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -207,6 +209,11 @@ std::size_t pipeline::size() const noexcept {
 
 net::task<change> watch::next() {
     for (;;) {
+        if (next_ > group_->applied_number().next()) {
+            net::task<> checking =
+                group_->check_position(next_, std::bind_front(&hosted_group::applied_number, group_));
+            co_await net::when_any(group_->until_applied(next_), std::move(checking));
+        }
         co_await group_->until_applied(next_);
         co_await cancellation_check();
         const entry_log& log = group_->core().log();

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
@@ -732,6 +733,21 @@ net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string
                                      fmt::format("{} group {}: {}", action, name_, own->failure));
     }
     co_return result<>();
+}
+
+net::task<> hosted_group::check_position(log_index position, std::function<log_index()> reached) {
+    while (position > reached().next()) {
+        const result<> current = co_await catch_up(default_timeout);
+        if (!current) {
+            co_await net::sleep_for(election_timeout());
+        } else if (const log_index next = reached().next(); position > next) {
+            throw_error(errc::compacted,
+                        fmt::format("watching group {}: expected a position of at most {}, found {}, which "
+                                    "lies in the future. It is from another group, or from before a loss of "
+                                    "data: read again, and watch from there on",
+                                    name_, next.value, position.value));
+        }
+    }
 }
 
 net::task<> hosted_group::until_applied(log_index number) {

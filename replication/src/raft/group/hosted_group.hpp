@@ -262,6 +262,10 @@ public:
     /// Waits until applied_number() is at least `number`. Throws errc::unavailable if it never will be.
     [[nodiscard]] net::task<> until_applied(log_index number);
 
+    /// Waits until it is known whether a watcher's `position` lies in the group's future, and throws errc::compacted if
+    /// so. `reached` returns this member's last number. A member that lags can tell only after a read barrier.
+    [[nodiscard]] net::task<> check_position(log_index position, std::function<log_index()> reached);
+
     /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each applied entry,
     /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
     [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);

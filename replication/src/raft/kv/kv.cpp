@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 
 #include <phoenix/net/event.hpp>
+#include <phoenix/net/when_any.hpp>
 
 #include "base/cancellation_check.hpp"
 #include "raft/group/hosted_group.hpp"
@@ -254,21 +255,24 @@ struct kv::watcher::state {
 
     [[nodiscard]] static net::task<std::vector<event>> next(std::shared_ptr<state> own);
 
+    [[nodiscard]] net::task<> until_changed() { co_await changed.wait(); }
+
     const std::shared_ptr<kv_machine> machine;
     net::event changed;
     kv_cursor cursor;
 };
 
 net::task<std::vector<kv::event>> kv::watcher::state::next(std::shared_ptr<state> own) {
-    const hosted_group& watched = own->machine->feed().group();
+    hosted_group& watched = own->machine->feed().group();
     const auto fail = [&](errc code, const std::string& reason) {
         throw_error(code, fmt::format("watching \"{}\" in group {} from revision {}: {}", own->cursor.key(),
                                       watched.name(), own->cursor.position().value, reason));
     };
     // The first wait ends at once, unless the task is cancelled.
-    for (own->changed.set();; own->changed.reset()) {
+    for (own->changed.set();;) {
         co_await own->changed.wait();
         co_await cancellation_check();
+        own->changed.reset();
         if (!watched.failure().empty()) {
             fail(errc::unavailable, watched.failure());
         } else if (own->cursor.has_gap()) {
@@ -278,6 +282,10 @@ net::task<std::vector<kv::event>> kv::watcher::state::next(std::shared_ptr<state
             co_return own->cursor.take();
         } else if (watched.was_removed()) {
             fail(errc::unavailable, watched.diagnose());
+        } else if (own->cursor.position() > own->machine->revision().next()) {
+            net::task<> checking =
+                watched.check_position(own->cursor.position(), [own] { return own->machine->revision(); });
+            co_await net::when_any(own->until_changed(), std::move(checking));
         }
     }
 }

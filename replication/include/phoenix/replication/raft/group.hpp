@@ -324,9 +324,9 @@ public:
     [[nodiscard]] log_index position() const noexcept { return next_; }
 
     /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
-    /// the entries, or if the position is from before the group was created or recovered; in that case, read the state
-    /// and start a new watch from there. Throws errc::unavailable if this node has stopped applying entries, or is no
-    /// longer a member.
+    /// the entries, or if the position is from before the group was created or recovered, or lies in its future; in that
+    /// case, read the state and start a new watch from there. Throws errc::unavailable if this node has stopped applying
+    /// entries, or is no longer a member.
     [[nodiscard]] net::task<change> next();
 
 private:

@@ -301,8 +301,8 @@ public:
         /// Waits for changes, and returns those of one or more whole revisions. A cancelled wait skips nothing. Only
         /// one call may wait at a time. Throws errc::unavailable like watch::next(). Throws errc::compacted if this
         /// node lacks the next change: it keeps about the last 4 MiB of changes, and none from before a snapshot that
-        /// it has restored, or from before the group was created or recovered. In that case, read again, and watch from
-        /// there.
+        /// it has restored, or from before the group was created or recovered. It throws the same if the position lies
+        /// in the group's future, once a quorum has confirmed that. In both cases, read again, and watch from there.
         [[nodiscard]] net::task<std::vector<event>> next();
 
         /// The revision from which a new watcher would continue this one, on any member.
