@@ -91,7 +91,9 @@ public:
     }
 
     void write_metrics(telemetry::metric_writer& out) const {
-        out.gauge("catalog_backends", "Backends that are registered.").add(backends_->size());
+        if (!node_.is_loading()) {
+            out.gauge("catalog_backends", "Backends that are registered.").add(backends_->size());
+        }
     }
 
 private:

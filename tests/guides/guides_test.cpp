@@ -167,6 +167,7 @@ net::task<> use_levels(node& node) {
 }
 
 net::task<> use_stock(node& node) {
+    co_await node.until_directory_read();
     if (node.self().node == 1) {
         node.open<crdt::bounded_counter<0>>("tea").update([](auto items) { items.increment(6); });
     }
@@ -572,6 +573,7 @@ net::task<> use_quota(node& node) {
 }
 
 net::task<> use_inbox(node& node) {
+    co_await node.until_directory_read();
     auto inbox = node.open<crdt::append_log<std::string>>("inbox");
     inbox.update([](auto log) { log.append("tea"); });
     co_await settle();
@@ -657,6 +659,7 @@ net::task<> use_channels(node& node) {
 }
 
 net::task<> use_large_map(node& node) {
+    co_await node.until_directory_read();
     auto menu = node.open<map<std::string, std::string>>("menu " + std::to_string(node.self().node));
     for (int each = 0; each < 1000; ++each) {
         menu.update([&](auto entries) { entries.put("tea " + std::to_string(each), "hot"); });

@@ -180,7 +180,7 @@ public:
         });
         wrong = !violation().empty() ? violation() : wrong.empty() ? judge_content() : wrong;
         for (const member_machine& each : cluster_) {
-            if (!wrong.empty() && each.is_running()) {
+            if (!wrong.empty() && each.has_objects()) {
                 each.note(ledger_.describe(*each, wrong));
             }
         }

@@ -1,5 +1,6 @@
 // Three nodes with disks are stopped, killed or lose power, alone or together, and often while they are cut off. Each
-// process reads, writes and subscribes immediately after caught_up(), through every kind of state.
+// process reads, writes and subscribes immediately after caught_up(), through every kind of state. It uses its
+// object even earlier, from before node::run() on.
 //
 // Each node is the only writer of one number in each kind of state, and every write adds 1 to what it finds. So the
 // model needs only a lower and an upper bound for each number. A call may fail, but no answer may lie outside these
@@ -282,7 +283,17 @@ private:
 
     [[nodiscard]] static net::task<> serve(net::scope& children, deployment* all, process* handles) {
         replication::node& peer = *handles->own;
+        all->subscribe_to_object(*handles);
+        bool is_served = all->try_object(*handles);
         children.spawn(peer.run());
+        while (!is_served) {
+            const std::chrono::microseconds pause(all->random_.below(500));
+            co_await net::sleep_for(pause);
+            if (all->random_.below(8) == 0) {
+                all->subscribe_to_object(*handles);
+            }
+            is_served = all->try_object(*handles);
+        }
         co_await peer.caught_up();
         handles->own.has_caught_up = true;
         while (!all->has_begun_) {
@@ -319,6 +330,20 @@ private:
 
     // --- Events and views.
 
+    void subscribe_to_object(process& handles) {
+        const auto show = [judged = judge_from_now(handles.own, object, "an event")](
+                              const replication::detail::visible_type<number>& held) {
+            judged(held.get_or(0));
+        };
+        const auto show_event = [show](const auto& held, const auto& /*event*/) {
+            show(held);
+        };
+        const replication::object<number> target = handles.own->open<number>(handles.key);
+        handles.subscriptions.push_back(target.on_change(show));
+        handles.subscriptions.push_back(target.on_change(show_event));
+        handles.subscriptions.push_back(handles.own->on_change_prefix<number>(handles.key, show_event));
+    }
+
     void subscribe(process& handles) {
         const host& own = handles.own;
         std::vector<replication::subscription>& all = handles.subscriptions;
@@ -328,7 +353,7 @@ private:
                 show(held.get_or(0));
             };
         };
-        all.push_back(own->open<number>(handles.key).on_change(of_number(object)));
+        subscribe_to_object(handles);
         all.push_back(handles.space.on_change<number>(handles.key, of_number(placed)));
         all.push_back(handles.agent.balance.on_change(judge_from_now(own, persistent_field, "an event")));
         all.push_back(handles.agent.limit.on_change(judge_from_now(own, consensus_field, "an event")));
@@ -364,6 +389,31 @@ private:
     }
 
     // --- Reads and writes.
+
+    /// Reads or writes the node's object without waiting. Returns false if the node is not ready for that.
+    [[nodiscard]] bool try_object(process& handles) {
+        bounds& known = handles.own.model[object];
+        replication::object<number> target = handles.own->open<number>(handles.key);
+        const auto add = [&](std::int64_t& sum) {
+            judge(handles.own, object, "an early write", known.confirmed, sum++);
+            ++known.attempted;
+            ++known.confirmed;
+        };
+        try {
+            if (is_writing_ && random_.below(2) == 0) {
+                target.update([&add](auto held) { held.update(add); });
+            } else {
+                judge(handles.own, object, "an early read", known.confirmed, target->get_or(0));
+            }
+            return true;
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::not_ready) {
+                cluster_.blame(std::string("an early call fails: ") + e.what());
+            }
+            ++tallies_["early_refusals"];
+            return false;
+        }
+    }
 
     [[nodiscard]] net::task<> use(process* handles, kind which) {
         bounds& known = handles->own.model[which];

@@ -105,6 +105,11 @@ public:
 
     [[nodiscard]] bool is_running() const noexcept { return running_ != nullptr; }
 
+    /// True if a process runs whose objects can be used: it has read its directory, or has none.
+    [[nodiscard]] bool has_objects() const noexcept {
+        return is_running() && !detail::node_access::objects(*running_).is_unread();
+    }
+
     [[nodiscard]] net::sim::node& machine() const noexcept { return *machine_; }
 
     /// Adds a note about the machine to the world's journal.

@@ -192,7 +192,8 @@ private:
 
     void renew_incarnation() override;
 
-    void overtake(std::uint64_t highest) override;
+    /// Like renew_incarnation(), for a copy that has already run in the incarnation `highest`.
+    void overtake(std::uint64_t highest);
 
     // --- The life of the copy.
 

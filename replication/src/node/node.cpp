@@ -18,6 +18,7 @@
 #include "transport/compression_choice.hpp"
 
 #include <algorithm>
+#include <type_traits>
 #include <utility>
 
 namespace phoenix::replication {
@@ -27,6 +28,35 @@ namespace {
 [[nodiscard]] consistency_level node_barrier_level(const call_options& options, std::string_view call) {
     detail::expect_no_token(options, call);
     return detail::required_level(options, call);
+}
+
+/// Waits until the node has read its directory, and returns the rest of `timeout`.
+[[nodiscard]] net::task<result<net::nanoseconds>> await_directory(detail::node_impl* core,
+                                                                  net::nanoseconds timeout) {
+    const net::monotonic_time began = core->loop().now();
+    const auto read = co_await net::as_result(net::with_deadline(core->until_directory_read(), timeout));
+    if (read.error() == net::errc::timed_out) {
+        co_return result<>::rejected(errc::not_ready, "this node has not read its directory yet");
+    }
+    read.value();
+    co_return result<net::nanoseconds>::ok(timeout - std::min(timeout, core->loop().now() - began));
+}
+
+template <class Call>
+[[nodiscard]] std::invoke_result_t<Call, net::nanoseconds>
+call_after_reading(detail::node_impl* core, net::nanoseconds timeout, Call call) {
+    const result<net::nanoseconds> left = co_await await_directory(core, timeout);
+    if (!left) {
+        co_return result<>(left);
+    }
+    co_return co_await call(left.value);
+}
+
+/// Returns the task of call(timeout). If the node has yet to read its directory, the call follows that wait.
+template <class Call>
+[[nodiscard]] auto once_read(detail::node_impl& core, net::nanoseconds timeout, Call call) {
+    return core.data().objects().is_unread() ? call_after_reading(&core, timeout, std::move(call))
+                                             : call(timeout);
 }
 
 } // namespace
@@ -79,8 +109,12 @@ void close_batch(node* owner) {
 net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key, std::int64_t amount,
                                    net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "acquire() needs a handle from node::open()");
-    return owner->impl_->rights().acquire(&type, std::move(key),
-                                          crdt::detail::unsigned_amount("acquire", amount), timeout);
+    node_impl& core = *owner->impl_;
+    const std::uint64_t wanted = crdt::detail::unsigned_amount("acquire", amount);
+    return once_read(core, timeout,
+                     [&core, &type, key = std::move(key), wanted](net::nanoseconds left) mutable {
+                         return core.rights().acquire(&type, std::move(key), wanted, left);
+                     });
 }
 
 } // namespace detail
@@ -170,6 +204,10 @@ net::task<> node::run() {
     return services_->run();
 }
 
+net::task<> node::until_directory_read() {
+    return impl_->until_directory_read();
+}
+
 bool node::is_loading() const noexcept {
     return impl_->is_loading();
 }
@@ -189,12 +227,11 @@ net::task<result<key_page>> node::list_keys(const object_type* type, std::string
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
     detail::expect_no_token(options, "listing objects");
-    const auto read =
-        co_await net::as_result(net::with_deadline(impl_->until_directory_read(), options.timeout));
-    if (read.error() == net::errc::timed_out) {
-        co_return result<>::rejected(errc::not_ready, "this node has not read its directory yet");
+    const result<net::nanoseconds> left = co_await await_directory(impl_.get(), options.timeout);
+    if (!left) {
+        co_return result<>(left);
     }
-    read.value();
+    options.timeout = left.value;
     if (!detail::level_or_local(options).is_local()) {
         const result<> fresh = co_await read_barrier(options);
         if (!fresh) {
@@ -237,23 +274,32 @@ net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, co
 
 net::task<result<acknowledgements>> node::write_barrier(const call_options& options) {
     const consistency_level wanted = node_barrier_level(options, "a write barrier");
-    return impl_->data().writes().write_barrier(mark(), wanted, options.timeout);
+    return once_read(*impl_, options.timeout, [this, wanted](net::nanoseconds left) {
+        return impl_->data().writes().write_barrier(mark(), wanted, left);
+    });
 }
 
 net::task<result<acknowledgements>> node::read_barrier(const call_options& options) {
-    return impl_->data().reads().read_barrier(node_barrier_level(options, "a read barrier"), options.timeout);
+    const consistency_level wanted = node_barrier_level(options, "a read barrier");
+    return once_read(*impl_, options.timeout, [this, wanted](net::nanoseconds left) {
+        return impl_->data().reads().read_barrier(wanted, left);
+    });
 }
 
 causal_token node::token() {
+    objects_.check_read();
     return impl_->data().token();
 }
 
 bool node::has_reached(const causal_token& token) const {
-    return impl_->data().tokens().has_reached(token);
+    return impl_->data().tokens().has_reached(token) && !objects_.is_unread();
 }
 
 net::task<result<>> node::reach(const causal_token& token, const call_options& options) {
-    return impl_->data().tokens().reach(token, detail::only_timeout(options, "reaching a token"));
+    const net::nanoseconds timeout = detail::only_timeout(options, "reaching a token");
+    return once_read(*impl_, timeout, [this, token](net::nanoseconds left) {
+        return impl_->data().tokens().reach(token, left);
+    });
 }
 
 net::task<result<>> node::until_durable() {

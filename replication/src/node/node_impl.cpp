@@ -106,6 +106,7 @@ namespace {
       detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
       memory_(memory_shares_of(options)), admits_restrictive_nodes_(options.admits_restrictive_nodes),
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
+    shard_.objects().set_unread(shard_.has_disk());
     declare_types(formats(), types_);
     formats().on_change([this] {
         shard_.publish_capabilities();
@@ -215,8 +216,8 @@ net::task<> node_impl::run() {
     PHOENIX_ASSERT(!is_running_, "a node runs once: run() is under way already");
     is_running_ = true;
     if (shard_.has_disk()) {
-        co_await net::shielded(recover(), stop_requested_);
-        has_read_directory_ = true;
+        co_await recover();
+        shard_.objects().set_unread(false);
         reading_ended_.set();
     } else if (restore_.needs_files()) {
         co_await net::shielded(prepare_restore(), stop_requested_);
@@ -254,20 +255,21 @@ void node_impl::close() noexcept {
     is_running_ = false;
 }
 
-net::task<> node_impl::interrupt_recovery() {
+net::task<> node_impl::interrupt_preparation() {
     co_await stop_requested_.wait();
     if (shard_.objects().pending() > 0 || shard_.delta().last_own_batch() > 0) {
         co_await net::sleep_until(net::no_deadline);
     }
     shard_.objects().freeze(errc::stopping);
-    net::throw_error(net::errc::canceled, "reading the node's directory");
+    net::throw_error(net::errc::canceled, "verifying a backup");
 }
 
 net::task<> node_impl::prepare_restore() {
-    co_await net::when_any(restore_.prepare(), interrupt_recovery());
+    co_await net::when_any(restore_.prepare(), interrupt_preparation());
 }
 
-net::task<> node_impl::read_directory() {
+net::task<> node_impl::recover() {
+    const net::monotonic_time began = loop_.now();
     co_await restore_.prepare();
     co_await stamp_.check();
     if (stamp_.separated()) {
@@ -286,11 +288,6 @@ net::task<> node_impl::read_directory() {
             log_->request_release(); // so that the snapshot, too, names the new cluster
         }
     }
-}
-
-net::task<> node_impl::recover() {
-    const net::monotonic_time began = loop_.now();
-    co_await net::when_any(read_directory(), interrupt_recovery());
     shard_.publish_capabilities();
     placed_.members_changed();
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
@@ -355,12 +352,9 @@ net::task<> node_impl::caught_up() {
 }
 
 net::task<> node_impl::until_directory_read() {
-    if (shard_.has_disk() && !has_read_directory_) {
+    if (shard_.objects().is_unread()) {
         co_await reading_ended_.wait();
-        if (!has_read_directory_) {
-            throw_error(errc::stopping,
-                        fmt::format("node {} stops before it has read its directory", self().node));
-        }
+        shard_.objects().check_read();
     }
 }
 

@@ -86,8 +86,6 @@ public:
 
     [[nodiscard]] net::task<> caught_up();
 
-    /// Waits until the objects have all that the directory holds, if there is one. Throws errc::stopping if the node
-    /// ends first.
     [[nodiscard]] net::task<> until_directory_read();
     [[nodiscard]] std::string describe_loading() const;
 
@@ -144,12 +142,12 @@ private:
 
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
-    [[nodiscard]] net::task<> read_directory();
+    /// Verifies the backup of a node without a directory.
     [[nodiscard]] net::task<> prepare_restore();
-    /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
-    [[nodiscard]] net::task<> interrupt_recovery();
+    /// Throws when the node is stopped, unless it has accepted writes, which it must live to hand over.
+    [[nodiscard]] net::task<> interrupt_preparation();
     /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
-    void overtake(std::uint64_t highest) override;
+    void overtake(std::uint64_t highest);
     /// Switches to a later incarnation, and closes all links.
     void begin_incarnation(std::uint64_t incarnation);
 
@@ -376,7 +374,6 @@ private:
     bool is_running_ = false;
     /// Never reset. A banned node is also fenced.
     bool is_banned_ = false;
-    bool has_read_directory_ = false;
     /// Set once the directory is read, or the node has ended.
     net::event reading_ended_;
 };

@@ -53,13 +53,6 @@ bool placed_shard::may_open() {
     return owner_.node_.may_open(data);
 }
 
-void placed_shard::overtake(std::uint64_t highest) {
-    if (host_ != nullptr) {
-        return host_->overtake(highest);
-    }
-    data.begin_incarnation(owner_.next_incarnation(std::max(highest, data.self().incarnation)), [] {});
-}
-
 std::uint64_t placed_shards::next_incarnation(std::uint64_t above) const {
     // A new copy may lack the writes of this node's earlier copies, so it must not continue their dots and batch numbers.
     // The random part sets apart two processes that overtake the same incarnation.

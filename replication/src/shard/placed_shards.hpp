@@ -60,8 +60,6 @@ private:
 
     void renew_incarnation() override { host_->renew_incarnation(); }
 
-    void overtake(std::uint64_t highest) override;
-
     placed_shards& owner_;
     const std::string name_;
     shard_host* host_ = nullptr;

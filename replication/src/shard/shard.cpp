@@ -43,7 +43,6 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
-    delta_.rejoin().retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
     delta_.set_memory_check([this] { return census().is_short(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },

@@ -87,8 +87,6 @@ public:
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
     /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
     virtual void renew_incarnation() = 0;
-    /// Like renew_incarnation(), for a node that has already run in the incarnation `highest`.
-    virtual void overtake(std::uint64_t highest) = 0;
 };
 
 class shard final : private change_observer {

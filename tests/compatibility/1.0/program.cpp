@@ -387,6 +387,7 @@ struct server {
 };
 
 net::task<> use_server(server& shop, node_id peer, std::string backup_path) {
+    co_await shop.member.until_directory_read();
     co_await shop.member.caught_up();
     co_await use_objects(shop.member);
     co_await use_levels(shop.member);

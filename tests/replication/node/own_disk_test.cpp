@@ -1,4 +1,5 @@
 // A restarted node never works on a state that is older than its own disk. The scenario `restarts` adds random faults.
+#include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
@@ -6,6 +7,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -124,11 +126,128 @@ BOOST_AUTO_TEST_CASE(a_stale_read_waits_for_a_leader_if_a_crash_has_followed_a_c
     BOOST_TEST(linked.value_or_throw().found.value().value == "south");
 }
 
-BOOST_AUTO_TEST_CASE(a_listing_waits_until_the_directory_is_read) {
-    at(1)->open<counter>("hits").update([](auto hits) { hits.increment(); });
-    restart(at(1), ending::stopped);
-    await([this] { return at(1).is_running(); });
-    BOOST_TEST(await(1, at(1)->list<counter>("")).value.keys.size() == 1U);
+BOOST_AUTO_TEST_SUITE_END()
+
+using rights = crdt::bounded_counter<0>;
+
+/// A lone node whose process has just begun. Its journal has several files, with 200 increments of "hits".
+struct early_start : test_cluster {
+    early_start() {
+        one.options.directory = "/data";
+        one.options.tuning.durability.journal.segment_bytes = 16'384;
+        one.types = type_registry();
+        one.types.add<counter>();
+        one.types.add<rights>("rights");
+        settle();
+        one->open<rights>("seats").update([](auto seats) { seats.increment(3); });
+        one->open<counter>("gone").update([](auto gone) { gone.increment(); });
+        for (int left = 200; left > 0; --left) {
+            hits().update([](auto count) { count.increment(); });
+            await(one, one->until_durable()).throw_if_failed();
+        }
+        one->open<counter>("gone").remove();
+        await(one, one->until_durable()).throw_if_failed();
+        restart(one);
+        await([this] { return one.is_running(); });
+    }
+
+    [[nodiscard]] object<counter> hits() const { return one->open<counter>("hits"); }
+
+    [[nodiscard]] static std::error_code error_of(const std::function<void()>& call) {
+        try {
+            call();
+        } catch (const std::system_error& e) {
+            return e.code();
+        }
+        return {};
+    }
+
+    test_node& one = add();
+};
+
+BOOST_FIXTURE_TEST_SUITE(unread_directory_test, early_start)
+
+BOOST_AUTO_TEST_CASE(calls_that_cannot_wait_are_refused_throughout_the_recovery) {
+    object<counter> kept = hits();
+    const auto add = [](auto count) {
+        count.increment();
+    };
+    const std::vector<std::function<void()>> calls{
+        [&] { static_cast<void>(kept->value()); },
+        [&] { kept.update(add); },
+        [&] { kept.remove(); },
+        [&] { kept.expire_after(1s); },
+        [&] { static_cast<void>(kept.deadline()); },
+        [&] { one->open<rights>("seats").update([](auto seats) { seats.increment(1); }); },
+        [&] { static_cast<void>(one->stamp()); },
+        [&] {
+            static_cast<void>(one->token());
+        }};
+    const auto written = spawn(one, kept.update(add, consistency_level::local));
+    bool has_met_part = false;
+    await([&] {
+        for (std::size_t index = 0; index < calls.size() && !one.has_objects(); ++index) {
+            BOOST_TEST_REQUIRE((error_of(calls[index]) == errc::not_ready), "call " << index);
+            has_met_part = has_met_part || one->status().objects > 0;
+        }
+        return one.has_objects();
+    });
+    BOOST_TEST(has_met_part);
+    BOOST_TEST((await(written).error == errc::not_ready));
+    BOOST_TEST(kept->value() == 200);
+}
+
+BOOST_AUTO_TEST_CASE(other_calls_wait_within_their_timeouts) {
+    const auto hurried = spawn(one, one->reach(causal_token(), 1ns));
+    const auto reached = spawn(one, one->reach(causal_token()));
+    const auto barrier = spawn(one, one->write_barrier(consistency_level::local));
+    const auto seats = spawn(one, one->open<rights>("seats").acquire(4));
+    const auto listed = spawn(one, one->list<counter>(""));
+    BOOST_TEST(!one->has_reached(causal_token()));
+    await([&] { return reached->has_value() || barrier->has_value() || seats->has_value(); });
+    BOOST_TEST(one.has_objects());
+    BOOST_TEST((await(hurried).error == errc::not_ready));
+    BOOST_TEST((await(reached).is_ok() && await(barrier).is_ok()));
+    BOOST_TEST(await(seats).reason.find("found 3") != std::string::npos, await(seats).reason);
+    BOOST_TEST(await(listed).value.keys == std::vector<std::string>{"hits"});
+}
+
+BOOST_AUTO_TEST_CASE(subscribers_begin_with_all_that_the_disk_holds) {
+    std::vector<std::int64_t> seen;
+    std::size_t loads = 0;
+    const auto show = [&](const auto& count) {
+        seen.push_back(count.value());
+    };
+    const auto show_event = [&](const auto& count, const auto& /*event*/) {
+        show(count);
+    };
+    std::vector<subscription> all;
+    await([&] {
+        for (const char* const key : {"hits", "gone"}) {
+            all.push_back(one->open<counter>(key).on_change(show, [&] { ++loads; }));
+            all.push_back(one->open<counter>(key).on_change(show_event, [&] { ++loads; }));
+            all.push_back(one->on_change_prefix<counter>(key, show_event, [&] { ++loads; }));
+            static_cast<void>(one->open<counter>(key).on_change(show));
+        }
+        return one.has_objects();
+    });
+    world.run_for(1s);
+    BOOST_TEST(loads == all.size());
+    BOOST_TEST(seen == std::vector<std::int64_t>(all.size() / 2, 200));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_stops_during_the_recovery_never_shows_its_objects) {
+    std::error_code after_the_end;
+    one.on_end = [&] {
+        after_the_end = error_of([&] { static_cast<void>(hits()->value()); });
+    };
+    await([this] { return one->status().objects > 0; });
+    restart(one, ending::stopped);
+    one.on_end = nullptr;
+    BOOST_TEST((after_the_end == errc::stopping));
+    await([this] { return one.is_running(); });
+    await(one, one->until_directory_read());
+    BOOST_TEST(hits()->value() == 200);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

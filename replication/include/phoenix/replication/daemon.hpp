@@ -63,8 +63,9 @@ struct daemon_options {
 /// ignored. Call it before the program fills any CRDT, since it seeds the hash function (crdt/strings.hpp).
 ///
 /// `work` runs beside node::run(). Open Raft groups and keyspaces before its first co_await, so that the daemon is not
-/// ready without them. It may add metrics to node_admin::metrics(). If it returns, the daemon goes on; if it throws,
-/// the daemon fails. A signal cancels it, and the node then hands its data over.
+/// ready without them. Await node::caught_up() before you use an object. `work` may add metrics to
+/// node_admin::metrics(). If it returns, the daemon goes on; if it throws, the daemon fails. A signal cancels it, and
+/// the node then hands its data over.
 [[nodiscard]] int run_daemon(int argc, char** argv, daemon_options options,
                              const std::function<net::task<>(node&)>& work);
 

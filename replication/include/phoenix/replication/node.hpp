@@ -15,8 +15,9 @@
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
 // nodes, directly or through peers. After a node has started, its reads may miss data of other nodes until
 // `co_await node.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
-// copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
-// loses changes that have not reached another node. List all other nodes in `peers` on every node.
+// copy of its data. With node_options::directory, a node also keeps its data on disk, and its objects can be used only
+// after `co_await node.until_directory_read()`. Without a directory, a crash loses changes that have not reached
+// another node. List all other nodes in `peers` on every node.
 //
 // A write or a read can also wait for other nodes, and a client can move to another node without missing writes that it
 // has seen. docs/guides/consistency.md describes both.
@@ -135,9 +136,16 @@ public:
     /// errc::not_durable if the disk of the Raft groups fails. Call once.
     [[nodiscard]] net::task<> run();
 
-    /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
-    /// again if the node has missed removals that the other nodes have collected (docs/reference/guarantees.md). In
-    /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
+    /// Waits until run() has read node_options::directory, which needs no peer. Returns at once without a directory.
+    /// Before that, the objects may be older than the disk. So their functions, stamp() and token() throw
+    /// errc::not_ready, subscribers get no events, and list(), reach() and the barriers wait within their timeouts.
+    /// Throws errc::stopping if the node stops first.
+    [[nodiscard]] net::task<> until_directory_read();
+
+    /// True until this node has caught up or is stopped. Once the directory is read, objects can be changed during this
+    /// time, too. Becomes true again if the node has missed removals that the other nodes have collected
+    /// (docs/reference/guarantees.md). In that case, writes throw errc::reloading until a peer has all earlier changes
+    /// of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
@@ -221,7 +229,10 @@ public:
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for crdt types that take a
     /// time: `prices.update([&](auto map) { map.put("tea", 3, node.stamp()); })`. If you used a clock of your own, a
     /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
-    [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
+    [[nodiscard]] crdt::timestamp stamp() {
+        objects_.check_read();
+        return objects_.stamp();
+    }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
     /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
@@ -249,7 +260,8 @@ public:
                                                     std::move(callback), std::move(on_loaded));
     }
 
-    /// Calls `callback` for every object of any type that expires or changes from now on.
+    /// Calls `callback` for every object of any type that expires or changes from now on. An object that the node has
+    /// yet to read from its directory counts as changed by another node.
     [[nodiscard]] subscription on_any_change(change_callback callback,
                                              change_source source = change_source::any);
 

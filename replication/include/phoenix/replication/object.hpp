@@ -17,6 +17,9 @@
 // The value of an object is bottom, the empty state of its type, if the object was removed, has expired or was never
 // written. Changes are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are
 // cheap to copy, and valid as long as the node exists. Use them only on the thread of the node's loop.
+//
+// Until a node with a directory has read it (node::until_directory_read), all functions that read or change an object
+// throw errc::not_ready. Handles and subscriptions can be made at any time.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -104,9 +107,9 @@ public:
 
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
-    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
-    /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made until then stay.
-    /// A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
+    /// errc::not_ready, `stopping`, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`,
+    /// `limit_exceeded`, `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made
+    /// until then stay. A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
     template <class Change>
     void update(Change&& change) {
         store_->check_memory();
@@ -152,6 +155,7 @@ public:
             "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
             "co_await: capture by reference, or give the lambda a name first");
         detail::expect_no_token(options, "updating an object");
+        // The write cannot wait for the directory, since `change` may refer to variables that end with this call.
         try {
             if (!store_->can_change(*type_, key_)) {
                 store_->check_change(*type_, key_);
@@ -269,6 +273,10 @@ private:
 
     /// Returns the store, prepared for a quick lookup of this object.
     [[nodiscard]] object_store& store() const {
+        // Only a call that has passed this check sets the index, so the usual path needs none.
+        if (index_ == no_index) {
+            store_->check_read();
+        }
         store_->table().locate(*type_, key_, index_);
         return *store_;
     }

@@ -35,7 +35,7 @@ class client;
 
 /// The only way to the private parts of a node, a keyspace or a client. Each result lives as long as the argument.
 struct unstable {
-    /// The ordinary objects.
+    /// The ordinary objects. They are incomplete until node::until_directory_read() returns, and reads do not check that.
     [[nodiscard]] static object_store& objects(node& owner) noexcept { return owner.objects_; }
 
     [[nodiscard]] static const object_store& objects(const node& owner) noexcept { return owner.objects_; }

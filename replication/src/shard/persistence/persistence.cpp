@@ -115,9 +115,6 @@ void persistence::resume(journal& records, const recovered_shard& found) {
             present_.waiting.push_back({journal_->last(), origin, number});
         }
     }
-    for (const early_batch& each : std::exchange(early_, {})) {
-        batch_joined(each.origin, each.content);
-    }
 }
 
 void persistence::drop(std::function<void()> dropped) {
@@ -241,12 +238,8 @@ void persistence::coverage::add(const journaled_batch& added, std::uint64_t firs
 }
 
 void persistence::batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept {
+    PHOENIX_ASSERT(journal_ != nullptr, "no batch is made or received before the recovery has ended");
     try {
-        if (journal_ == nullptr) {
-            // The program changed objects before the recovery ended.
-            early_.push_back({origin, batch});
-            return;
-        }
         logged_bytes_ += batch.bytes;
         if (log_.is_saving_room() && !is_writing_snapshot_ && origin != self()) [[unlikely]] {
             return interrupt();
@@ -280,10 +273,8 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             next_->add(added, batch.first);
         }
     } catch (const std::bad_alloc&) {
-        if (journal_ != nullptr) {
-            interrupt();
-            journal_->interrupt("out of memory");
-        }
+        interrupt();
+        journal_->interrupt("out of memory");
     }
 }
 

@@ -206,11 +206,6 @@ private:
         std::uint64_t last;
     };
 
-    struct early_batch {
-        crdt::replica_id origin;
-        logged_batch content;
-    };
-
     /// The batches that a snapshot and the journal contain without a gap.
     struct coverage {
         batch_vector journaled;
@@ -290,8 +285,6 @@ private:
     bool is_filled_ = false;
     /// The batches with which a copy has finished loading, until `is_filled_`.
     std::optional<batch_vector> loaded_;
-    /// Batches that were made before the recovery ended.
-    std::vector<early_batch> early_;
     std::uint64_t transfers_seen_ = 0;
     std::uint64_t members_seen_ = 0;
     /// The value of outdated_changes() at the start of the last complete snapshot; empty if it is known to be outdated.

@@ -154,7 +154,7 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
                                                       &copy.delta.buffers());
     // The vector of a damaged snapshot is dropped. It would claim the unreadable objects, and no peer would send them.
     if (content.is_complete) {
-        copy.delta.restore_vector(loop_.now(), content.has);
+        copy.delta.restore_vector(content.has);
         for (batch_vector& each : content.watermarks) {
             // Skips watermarks that `content.has` does not cover: repair_directory() may have cleared it.
             if (each.leq(content.has)) {

@@ -145,8 +145,7 @@ void rejoiner::drop_state() {
 
 // --- Recovery from the disk.
 
-void rejoiner::prepare_restore(net::monotonic_time now, const batch_vector& has) {
-    retired_.prepare_restore(now, has);
+void rejoiner::prepare_restore(const batch_vector& has) {
     sources_.add_origins(has);
 }
 

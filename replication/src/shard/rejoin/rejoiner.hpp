@@ -120,8 +120,8 @@ public:
 
     // --- Recovery from the disk.
 
-    /// Must be called before the vector of a snapshot is restored. For the errors, see retired_origins.
-    void prepare_restore(net::monotonic_time now, const batch_vector& has);
+    /// Must be called before the vector of a snapshot is restored.
+    void prepare_restore(const batch_vector& has);
 
     /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
     void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,

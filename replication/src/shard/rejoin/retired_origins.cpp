@@ -122,24 +122,6 @@ void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& 
     selector_.erase_retired();
 }
 
-void retired_origins::prepare_restore(net::monotonic_time now, const batch_vector& has) {
-    const crdt::replica_id first = context_.objects.self();
-    if (!has.is_retired(first)) {
-        return;
-    }
-    std::uint64_t highest = 0;
-    for (const auto& [origin, number] : has) {
-        highest = origin.node == first.node ? origin.incarnation : highest;
-    }
-    overtake_(highest);
-    repeat_unsent(now, first);
-    if (unrepeated().at(first) != 0) {
-        throw_error(errc::stale,
-                    "the clock was set back: expected the writes from before the directory was read to "
-                    "fit into the batch log, found more. Correct the clock, or write after caught_up()");
-    }
-}
-
 batch_vector retired_origins::unrepeated() const {
     batch_vector rest;
     for (const auto& [origin, number] : context_.joined.vector.entries()) {

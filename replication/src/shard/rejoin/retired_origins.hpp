@@ -22,9 +22,7 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <set>
-#include <utility>
 
 namespace phoenix::replication {
 
@@ -48,15 +46,6 @@ public:
 
     /// Replaces this node's entries by a summary of them, and tells the peers.
     void adopt(net::monotonic_time now, const batch_vector::entry& summary);
-
-    /// Must be called before the vector of a snapshot is restored. Throws errc::stale if the vector retires changes of
-    /// this process that cannot be repeated.
-    void prepare_restore(net::monotonic_time now, const batch_vector& has);
-
-    /// Sets the function with which prepare_restore() makes the node take an incarnation above the given one.
-    void set_overtake(std::function<void(std::uint64_t)> overtake) noexcept {
-        overtake_ = std::move(overtake);
-    }
 
     /// Must be called before this process takes a new incarnation, when all its changes are in batches.
     void end_incarnation() { made_.advance(context_.objects.self(), own_.last_number()); }
@@ -88,7 +77,6 @@ private:
     state_sources& sources_;
     unsent_changes& unsent_;
     const uncovered_objects& uncovered_;
-    std::function<void(std::uint64_t)> overtake_;
     /// The batches of this process's former incarnations, and the origins among them whose changes were repeated.
     batch_vector made_;
     std::set<crdt::replica_id> repeated_;

@@ -482,8 +482,8 @@ void replicator::check() const noexcept {
                    links_.size(), acks_.links().size());
 }
 
-void replicator::restore_vector(net::monotonic_time now, const batch_vector& has) {
-    rejoin_.prepare_restore(now, has);
+void replicator::restore_vector(const batch_vector& has) {
+    rejoin_.prepare_restore(has);
     // A snapshot does not say which of its batches were atomic.
     context_.kept_together.merge(has);
     for (const auto& [origin, number] : has) {
@@ -544,8 +544,8 @@ void replicator::restore_held(const batch_vector& held) {
 
 void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
     // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
-    // promise would be false while a batch is open, or while some changes have arrived without their batches.
-    if (rejoin_.uncovered().is_empty() && !own_.is_open() && changes > 0) {
+    // promise would be false while some changes have arrived without their batches.
+    if (rejoin_.uncovered().is_empty() && changes > 0) {
         acks_.history().add(changes, has);
         if (objects_.changes() > changes) {
             acks_.history().add(objects_.changes(), joined());

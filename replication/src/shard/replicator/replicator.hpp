@@ -155,9 +155,8 @@ public:
 
     // --- Recovery of a node's former state, before its first link.
 
-    /// Records that the objects in the store contain all changes of these batches. Throws errc::stale like
-    /// retired_origins::prepare_restore().
-    void restore_vector(net::monotonic_time now, const batch_vector& has);
+    /// Records that the objects in the store contain all changes of these batches.
+    void restore_vector(const batch_vector& has);
 
     /// Joins a batch or an atomic batch that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,

@@ -104,6 +104,9 @@ subscription change_feed::follow(detail::follow_request request, detail::patch_c
 
 subscription change_feed::watch(const object_type& type, std::string key, change_callback callback,
                                 std::function<void()> on_loaded) {
+    if (objects_->is_unread()) {
+        return postpone([=, this, &type] { return watch(type, key, callback, on_loaded); });
+    }
     auto added = std::make_shared<watcher>();
     added->on_loaded = std::move(on_loaded);
     const auto notify = std::make_shared<change_callback>(std::move(callback));
@@ -124,6 +127,9 @@ subscription change_feed::watch(const object_type& type, std::string key, change
 }
 
 subscription change_feed::watch(detail::follow_request request, detail::patch_callback callback) {
+    if (objects_->is_unread()) {
+        return postpone([=, this] { return watch(request, callback); });
+    }
     auto added = std::make_shared<watcher>();
     added->on_loaded = std::exchange(request.on_loaded, nullptr);
     const auto notify = std::make_shared<detail::patch_callback>(std::move(callback));
@@ -149,6 +155,18 @@ subscription change_feed::watch(detail::follow_request request, detail::patch_ca
             (*notify)(next);
         });
     return start(std::move(added));
+}
+
+[[gnu::cold]] subscription change_feed::postpone(std::function<subscription()> subscribe) {
+    // The subscription owns the callbacks, so that they end with it.
+    auto held = std::make_shared<std::pair<std::function<subscription()>, subscription>>();
+    held->first = std::move(subscribe);
+    defer([weak = std::weak_ptr(held)] {
+        if (const auto alive = weak.lock()) {
+            alive->second = std::exchange(alive->first, nullptr)();
+        }
+    });
+    return subscription(std::move(held));
 }
 
 subscription change_feed::start(std::shared_ptr<watcher> added) {

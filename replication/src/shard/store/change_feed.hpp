@@ -153,6 +153,10 @@ private:
         subscription changes;
     };
 
+    /// Calls subscribe() at the end of the next round, which follows the reading of the node's directory. A watcher
+    /// that began earlier would report the states through which the recovery passes.
+    [[nodiscard]] subscription postpone(std::function<subscription()> subscribe);
+
     /// Schedules the watcher's `begin` and `on_loaded`.
     [[nodiscard]] subscription start(std::shared_ptr<watcher> added);
 

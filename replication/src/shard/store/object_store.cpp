@@ -474,6 +474,12 @@ void object_store::thaw() noexcept {
     update_restriction();
 }
 
+void object_store::set_unread(bool is_unread) noexcept {
+    PHOENIX_ASSERT(pending_.empty(), "no local change precedes the data on the disk", pending_.size());
+    is_unread_ = is_unread;
+    update_restriction();
+}
+
 void object_store::set_reloading(bool is_reloading) noexcept {
     is_reloading_ = is_reloading;
     update_restriction();
@@ -495,8 +501,7 @@ bool object_store::can_change(const object_type& type, std::string_view key) con
 }
 
 void object_store::update_restriction() noexcept {
-    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_limited() ||
-                     !absence_error_.empty();
+    is_restricted_ = !accepts_changes() || is_disk_full_ || versions_.is_any_limited();
 }
 
 void object_store::refuse_growth() const {
@@ -507,7 +512,20 @@ void object_store::refuse_growth() const {
                     self_.node, exceeded_share_));
 }
 
+[[gnu::cold]] void object_store::refuse_early_call() const {
+    // A node that has ended will never read the rest, so the caller must not try again.
+    if (frozen_by_ == errc::stopping) {
+        throw_error(errc::stopping,
+                    fmt::format("node {} stops before it has read its directory", self_.node));
+    }
+    throw_error(errc::not_ready,
+                fmt::format("using an object: node {} has not read its directory yet: start node::run(), and "
+                            "await node::until_directory_read() or node::caught_up()",
+                            self_.node));
+}
+
 void object_store::check_change(const object_type& type, std::string_view key) const {
+    check_read();
     const std::string node = fmt::format("node {}", self_.node);
     if (frozen_by_ == errc::stopping) {
         throw_error(errc::stopping,

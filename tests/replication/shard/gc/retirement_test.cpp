@@ -242,6 +242,7 @@ BOOST_AUTO_TEST_CASE(early_writes_survive_a_clock_that_was_set_back_into_the_ret
             here.at(1).options.incarnation = 1000;
             here.begin_restart(1);
             BOOST_TEST_REQUIRE(here.at(1)->status().self.incarnation == 1000U);
+            here.await([&] { return here.at(1).has_objects(); });
             here.invite(1, "early");
             BOOST_TEST(here.world.run_until([&] { return here.guests(2) == here.invited + 1; }, 3s));
             here.world.run_for(5s);

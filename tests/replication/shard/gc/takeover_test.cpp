@@ -155,6 +155,7 @@ private:
         const consistency_level level = !has_crashes_ ? consistency_level::local
                                         : has_disks_  ? consistency_level::local.durable()
                                                       : consistency_level::others(1);
+        co_await self->until_directory_read();
         for (;;) {
             const std::uint64_t idle_us = is_recovering_ ? 500'000 : 5000;
             const std::chrono::microseconds pause(steps_left_ > 0 ? random_.below(pause_max_us_ + 1)
@@ -243,7 +244,7 @@ private:
             lab_.world.run_for(std::min(step, time));
             BOOST_TEST_REQUIRE(sold_.confirmed <= stocked_.tried);
             for (const test_node& each : lab_.nodes()) {
-                if (each.is_running()) {
+                if (each.has_objects()) {
                     check_rights(*each->open<stock>("tea"));
                 }
             }

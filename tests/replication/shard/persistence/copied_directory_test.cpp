@@ -36,6 +36,7 @@ struct start_report {
 };
 
 net::task<> count_start(node* started, raft::group group, start_report* report) {
+    co_await started->until_directory_read();
     auto starts = started->open<crdt::grow_counter>("starts");
     starts.update([](auto& counter, auto& here) { return counter.increment(here); });
     co_await or_throw(started->until_durable());

@@ -41,6 +41,10 @@ namespace {
 }
 
 net::task<> add_hits(node* self, std::uint64_t hits, bool waits, std::uint64_t* counted) {
+    if (hits == 0 && !waits) {
+        co_return; // stops the node while it reads its directory
+    }
+    co_await self->until_directory_read();
     // Each change is a batch of its own.
     for (std::uint64_t hit = 0; hit < hits; ++hit) {
         self->open<crdt::grow_counter>("hits").update(
@@ -241,7 +245,8 @@ BOOST_AUTO_TEST_CASE(a_stop_while_the_directory_is_read_loses_no_write) {
     const std::string folder = make_folder(here, "node");
     BOOST_TEST(count_hits(folder, 0, false) == 0U);
     BOOST_TEST(count_hits(folder, 2) == 2U);
-    BOOST_TEST(count_hits(folder, 5, false) == 5U);
+    count_hits(folder, 0, false);
+    BOOST_TEST(count_hits(folder, 5, false) == 7U);
     BOOST_TEST(count_hits(folder, 1) == 8U);
 }
 

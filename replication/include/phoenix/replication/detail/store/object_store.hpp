@@ -271,6 +271,18 @@ public:
 
     [[nodiscard]] bool is_frozen() const noexcept { return frozen_by_.has_value(); }
 
+    /// Set until the node has read its directory. Meanwhile, local changes and check_read() throw errc::not_ready.
+    void set_unread(bool is_unread) noexcept;
+
+    [[nodiscard]] bool is_unread() const noexcept { return is_unread_; }
+
+    /// Call this before a read on behalf of the program. The recovery itself reads, too, so find() does not check.
+    void check_read() const {
+        if (is_unread_) [[unlikely]] {
+            refuse_early_call();
+        }
+    }
+
     /// While this is set, local changes throw errc::reloading.
     void set_reloading(bool is_reloading) noexcept;
 
@@ -305,7 +317,7 @@ public:
 
     /// False if all local changes are refused, whatever their type and key.
     [[nodiscard]] bool accepts_changes() const noexcept {
-        return !is_frozen() && !is_reloading_ && absence_error_.empty();
+        return !is_frozen() && !is_unread_ && !is_reloading_ && absence_error_.empty();
     }
 
     /// Returns false if changing an object with this type and key would throw. check_change() throws that error.
@@ -512,6 +524,7 @@ private:
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
     [[noreturn]] void refuse_growth() const;
+    [[noreturn]] void refuse_early_call() const;
 
     void note_change(stored_object& object) noexcept {
         objects_.set_changed(object, ++changes_);
@@ -607,6 +620,7 @@ private:
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
+    bool is_unread_ = false;
     crdt::detail::value_limit value_limit_{UINT64_MAX, "tuning.delta.frames.object_bytes_max",
                                            errc::limit_exceeded};
     wire_versions versions_;
