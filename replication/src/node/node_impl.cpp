@@ -218,6 +218,9 @@ net::task<> node_impl::run() {
     if (shard_.has_disk()) {
         co_await recover();
         shard_.objects().set_unread(false);
+        if (directory_read_) {
+            directory_read_();
+        }
         reading_ended_.set();
     } else if (restore_.needs_files()) {
         co_await net::shielded(prepare_restore(), stop_requested_);

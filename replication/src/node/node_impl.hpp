@@ -68,6 +68,9 @@ public:
     /// Sets a task that runs from the moment when the services are cancelled until the links close.
     void run_while_stopping(std::function<net::task<>()> start) { while_stopping_ = std::move(start); }
 
+    /// Sets a function that is called once the directory is read, before any task that waits for that resumes.
+    void on_directory_read(std::function<void()> callback) { directory_read_ = std::move(callback); }
+
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
     [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
@@ -347,6 +350,7 @@ private:
     net::monotonic_time shard_due_ = net::no_deadline;
     net::event stop_requested_;
     std::function<net::task<>()> while_stopping_;
+    std::function<void()> directory_read_;
     /// The scope of serve(); valid during each tick.
     net::scope* tasks_ = nullptr;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.

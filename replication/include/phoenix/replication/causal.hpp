@@ -137,6 +137,10 @@ public:
 
     /// Announces that a queued operation of this node will never be delivered, here or elsewhere.
     virtual void dropped(std::span<const std::byte> /*payload*/, const std::system_error& /*why*/) {}
+
+    /// Called only on a node with a directory: with true by node::open_causal(), and with false once the handler has all
+    /// operations on the disk. In between, it passes through states that the node has long left, so do not show them.
+    virtual void set_replaying(bool /*is_replaying*/) {}
 };
 
 /// The causal broadcast of one node. Use it only on the loop's thread.
@@ -173,7 +177,8 @@ public:
 
 /// Optional callbacks, with the rules of a handler. `key` is valid during the call.
 struct pure_callbacks {
-    /// Called after an operation or a peer's state was applied to an object.
+    /// Called after an operation or a peer's state was applied to an object, and once for each object that the node has
+    /// read from its directory.
     std::function<void(std::string_view key)> changed = {};
     /// Called if a queued operation of this node was dropped.
     std::function<void(std::string_view key, const std::system_error& why)> dropped = {};
@@ -200,8 +205,14 @@ public:
     explicit pure_objects(pure_callbacks callbacks = {}) : callbacks_(std::move(callbacks)) {}
 
     /// Returns an empty log if the object has had no operation. Valid until the next call of a handler's function.
+    /// Throws errc::not_ready during a replay (handler::set_replaying).
     template <class Type>
     [[nodiscard]] const Type& find(std::string_view key) const {
+        if (is_replaying_) {
+            throw_error(errc::not_ready,
+                        "reading an object: the node has not replayed the operations on its disk "
+                        "yet: await node::until_directory_read(), and see causal_status::failure");
+        }
         const auto& of = std::get<table<Type>>(tables_);
         const auto found = of.objects.find(key);
         return found != of.objects.end() ? found->second : of.empty;
@@ -230,7 +241,7 @@ public:
     void deliver(const operation& delivered) override {
         decode(delivered.payload, [&](auto& of, std::string_view key, const auto& what, bool is_kept) {
             of.edit(key).effect(delivered.id(), dots_of(delivered.past), what, is_kept);
-            if (callbacks_.changed) {
+            if (callbacks_.changed && !is_replaying_) {
                 callbacks_.changed(key);
             }
         });
@@ -264,7 +275,7 @@ public:
         }
         in.expect_end();
         (std::get<table<Types>>(tables_).join(std::get<table<Types>>(theirs)), ...);
-        if (callbacks_.changed) {
+        if (callbacks_.changed && !is_replaying_) {
             std::apply([&](const auto&... of) { (of.for_each_key(callbacks_.changed), ...); }, theirs);
         }
     }
@@ -273,6 +284,13 @@ public:
         if (callbacks_.dropped) {
             decode(payload,
                    [&](auto&, std::string_view key, const auto&, bool) { callbacks_.dropped(key, why); });
+        }
+    }
+
+    void set_replaying(bool is_replaying) override {
+        is_replaying_ = is_replaying;
+        if (callbacks_.changed && !is_replaying_) {
+            std::apply([&](const auto&... of) { (of.for_each_key(callbacks_.changed), ...); }, tables_);
         }
     }
 
@@ -349,6 +367,7 @@ private:
 
     pure_callbacks callbacks_;
     std::tuple<table<Types>...> tables_;
+    bool is_replaying_ = false;
 };
 
 /// Pure operation-based sets, registers and counters (crdt/operation_log.hpp), replicated by causal delivery.
@@ -379,7 +398,8 @@ public:
 
         [[nodiscard]] auto value() const { return log().value(); }
 
-        /// Valid until the next operation is published, or until control returns to the loop.
+        /// Valid until the next operation is published, or until control returns to the loop. Like value(), it throws
+        /// errc::not_ready until the node has read its directory.
         [[nodiscard]] const Type& log() const { return store_->objects_.template find<Type>(key_); }
 
     private:

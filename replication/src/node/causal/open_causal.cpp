@@ -19,6 +19,7 @@ causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>
     admin_.add_service(added);
     // A stopping node still answers calls, and these may reach a token.
     impl_->run_while_stopping([&service = *added] { return service.keep_delivering(); });
+    impl_->on_directory_read([&service = *added] { service.work(); });
     return *added;
 }
 

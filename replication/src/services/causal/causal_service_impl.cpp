@@ -50,6 +50,9 @@ causal_service_impl::causal_service_impl(net::loop& owner, replication::detail::
       handler_(std::move(receiver)), options_(tuning.causal), barrier_interval_(tuning.gc.interval),
       queue_(options_.queue_bytes_max), next_work_(owner, work_) {
     PHOENIX_ASSERT(handler_ != nullptr, "a handler is not null");
+    if (is_replaying_) {
+        handler_->set_replaying(true);
+    }
 }
 
 net::task<> causal_service_impl::run() {
@@ -119,9 +122,16 @@ void causal_service_impl::work() {
 }
 
 void causal_service_impl::catch_up() {
+    if (objects_.is_unread()) {
+        return;
+    }
     merge_checkpoints();
     if (loop_.now() >= delivering_.retry_at) {
         deliver_ready();
+    }
+    if (is_replaying_ && merging_.reason.empty() && delivering_.reason.empty()) {
+        is_replaying_ = false;
+        call_handler("set_replaying()", [&] { handler_->set_replaying(false); });
     }
     if (stable_ != delivered()) {
         has_unstable_.set();

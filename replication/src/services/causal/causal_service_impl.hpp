@@ -37,6 +37,9 @@ public:
     /// The part of run() that must go on while the node stops.
     [[nodiscard]] net::task<> keep_delivering();
 
+    /// Does all that is due, except for stability. It can close a batch, so the program's calls must not reach it.
+    void work();
+
 private:
     /// The last failure of a step that is tried again after a pause.
     struct setback {
@@ -65,8 +68,6 @@ private:
 
     // --- Delivering.
     [[nodiscard]] net::task<> work_after_loading();
-    /// Does all that is due, except for stability. Only for the tasks of this service, since it can close a batch.
-    void work();
     /// Delivers all operations that are ready, and drafts a checkpoint if the log needs one.
     void catch_up();
     void merge_checkpoints();
@@ -138,6 +139,8 @@ private:
     /// True during each call that can reach the handler.
     bool is_busy_ = false;
     bool is_stopping_ = false;
+    /// See handler::set_replaying().
+    bool is_replaying_ = objects_.is_unread();
 };
 
 } // namespace phoenix::replication::causal::detail

@@ -1,5 +1,7 @@
 // Pure operation-based types on causal delivery.
 #include <phoenix/crdt/operation_log.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/causal.hpp>
 
 #include "causal_lab.hpp"
@@ -8,6 +10,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <set>
 #include <string>
@@ -54,6 +57,13 @@ struct two_shops {
     test_node& bob = here[2];
 };
 
+net::task<> run_and_show(net::scope& children, node* self, std::function<void(std::string_view)> show) {
+    children.spawn(self->run());
+    co_await self->until_directory_read();
+    show("sales");
+    co_await net::sleep_until(net::no_deadline);
+}
+
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the_timestamps, two_shops) {
@@ -90,6 +100,39 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_folded_counters_with_the_state, tw
     BOOST_TEST(sales.value() == 13);
     BOOST_TEST(anns->open<crdt::pure_counter>("sales").value() == 13);
     BOOST_TEST(bobs->open<names>("sales").value().contains("tea"));
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_node_shows_no_state_before_the_last_one_on_its_disk) {
+    shop* store = nullptr;
+    std::string shown;
+    const auto show = [&](std::string_view key) {
+        try {
+            shown += std::to_string(store->open<crdt::pure_counter>(std::string(key)).value()) + " ";
+        } catch (const std::system_error& e) {
+            shown += e.code() == errc::not_ready ? "refused " : e.what();
+        }
+    };
+    causal_lab here;
+    test_node& ann = here.add_mesh(1).front();
+    ann.options.directory = "/data";
+    ann.on_start = [&](node& self) {
+        store = &self.open_causal<shop>(causal::pure_callbacks{show});
+        shown.clear();
+        show("sales");
+    };
+    ann.serve = [&](node& self) {
+        return net::with_scope(&run_and_show, &self, std::function<void(std::string_view)>(show));
+    };
+    here.settle();
+    for (int count = 0; count < 3; ++count) {
+        BOOST_TEST(store->open<crdt::pure_counter>("sales").publish(till::increment{1}).is_ok());
+        here.world.run_for(1s);
+    }
+    BOOST_TEST(shown == "refused 0 1 2 3 ");
+
+    here.restart(ann);
+    here.settle();
+    BOOST_TEST(shown == "refused 3 3 ");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, two_shops) {
