@@ -15,6 +15,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <set>
 #include <stdexcept>
 #include <string>
@@ -53,6 +54,49 @@ struct counted_buckets : hyperloglog {
     void write(byte_writer& out) const { write_value(out, ranks); }
 
     [[nodiscard]] static counted_buckets read(byte_reader& in) { return {{read_value<decltype(ranks)>(in)}}; }
+};
+
+/// The highest number for each key. Like the types of the guides, it compares at the cost of a copy.
+struct highest_by_key {
+    static constexpr bool is_memberwise = true;
+    static inline std::size_t comparisons = 0;
+    std::map<int, int> numbers;
+    /// Makes a state of a few writes large.
+    std::string padding = {};
+
+    [[nodiscard]] static highest_by_key of(int key, int number) {
+        return {{{key, number}}, std::string(1000, 'x')};
+    }
+
+    void join(const highest_by_key& other) {
+        padding = std::max(padding, other.padding);
+        for (const auto& [key, number] : other.numbers) {
+            numbers[key] = std::max(numbers[key], number);
+        }
+    }
+
+    [[nodiscard]] bool leq(const highest_by_key& other) const {
+        ++comparisons;
+        highest_by_key both = other;
+        both.join(*this);
+        return both == other;
+    }
+
+    bool operator==(const highest_by_key&) const = default;
+};
+
+/// Its join is not commutative.
+struct first_by_key {
+    static constexpr bool is_memberwise = true;
+    std::map<int, int> numbers;
+
+    void join(const first_by_key& other) { numbers.insert(other.numbers.begin(), other.numbers.end()); }
+
+    [[nodiscard]] bool leq(const first_by_key& other) const {
+        return std::ranges::includes(other.numbers, numbers);
+    }
+
+    bool operator==(const first_by_key&) const = default;
 };
 
 [[nodiscard]] std::vector<int> entries_of(const logs& all) {
@@ -204,6 +248,65 @@ BOOST_AUTO_TEST_CASE(the_work_and_the_bytes_of_a_write_do_not_grow_with_the_stat
     BOOST_TEST(writes_in(both[0]) <= 3 * 499U);
     BOOST_TEST(counted_buckets::joins < 12 * writes);
     BOOST_TEST(bytes < 50 * writes);
+}
+
+BOOST_AUTO_TEST_CASE(a_write_compares_only_a_few_of_the_stored_ones) {
+    constexpr int keys = 150;
+    std::array<resettable<highest_by_key>, 2> both;
+    std::size_t most = 0;
+    for (int time = 1; time <= 10 * keys; ++time) {
+        // The second replica writes seldom, so that the drops of the first interrupt its passes.
+        const std::size_t writer = time % 7 == 0 ? 1 : 0;
+        highest_by_key::comparisons = 0;
+        const auto delta =
+            offer(both[writer], writer == 0 ? alice : bob, highest_by_key::of(time % keys, time), time);
+        most = std::max(most, writer == 0 ? highest_by_key::comparisons : 0);
+        both[1 - writer].join(delta);
+        BOOST_REQUIRE(both[0].value() == both[1].value() && writes_in(both[0]) <= 4U * keys);
+    }
+    BOOST_TEST(most <= 70U);
+}
+
+BOOST_AUTO_TEST_CASE(a_pass_drops_nothing_in_favour_of_writes_that_were_removed_meanwhile) {
+    // Carol's removal has seen only Alice's writes. It arrives at each possible moment of Alice's passes.
+    for (int count = 1; count <= 60; ++count) {
+        resettable<highest_by_key> mine;
+        resettable<highest_by_key> theirs;
+        resettable<highest_by_key> remover;
+        for (int key = 0; key < 40; ++key) {
+            mine.join(offer(theirs, bob, highest_by_key::of(key, 1), 1));
+        }
+        for (int time = 2; time < 2 + count; ++time) {
+            remover.join(offer(mine, alice, highest_by_key::of(time % 40, time), time));
+        }
+        mine.join(remover.remove_all(carol));
+        const highest_by_key left = mine.value();
+        for (int key = 100; key < 110; ++key) {
+            offer(mine, alice, highest_by_key::of(key, 1), 1000);
+        }
+        BOOST_REQUIRE(left.leq(decode<resettable<highest_by_key>>(encode(mine)).value()));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_wrong_join_is_found_in_a_state_that_is_hashed_in_slices) {
+    std::array<resettable<first_by_key>, 2> both;
+    for (int key = 1; key <= 4200; ++key) {
+        offer(both[0], alice, {{{-key, 1}}}, key);
+    }
+    const auto fails_audit = [](const resettable<first_by_key>& state) {
+        detail::join_audit audit;
+        for (slice_cursor cursor(slice_purpose::hash); !cursor.is_done; cursor.count = 1000) {
+            static_cast<void>(state.slice(cursor));
+        }
+        return audit.has_failed;
+    };
+    BOOST_REQUIRE(both[0].is_large(slice_purpose::hash) && !fails_audit(both[0]));
+    both[1] = both[0];
+    const auto first = offer(both[0], alice, {{{0, 1}}}, 5000);
+    both[0].join(offer(both[1], bob, {{{0, 2}}}, 5000));
+    both[1].join(first);
+    BOOST_REQUIRE(both[0].value() != both[1].value());
+    BOOST_TEST((fails_audit(both[0]) || fails_audit(both[1])));
 }
 
 BOOST_AUTO_TEST_CASE(mutators_run_on_a_copy_so_that_an_exception_changes_nothing) {

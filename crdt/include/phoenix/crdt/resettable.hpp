@@ -13,10 +13,11 @@
 // - A write that adds nothing to the value is neither kept nor sent, so it does not survive a concurrent removal.
 // - A replica may drop a write that its own later ones cover. A removal that has seen only those then removes it, too.
 //
-// Writers drop covered writes in passes, which take a constant time for each written byte on average. A single pass,
-// and a join that removes writes, take time in proportion to the state. So this type suits summaries of a bounded size;
-// use a set or a map for large collections. Source: the dot functions of P. S. Almeida, A. Shoker, C. Baquero, Delta
-// State Replicated Data Types (2018), section 7.
+// Writers drop covered writes in passes, which take a constant time for each written byte on average. Each write
+// advances the pass by a few calls of leq(). The start and the end of a pass, a join that removes writes, and the
+// search for a wrong join take time in proportion to the state. So this type suits summaries of a bounded size; use a
+// set or a map for large collections. Source: the dot functions of P. S. Almeida, A. Shoker, C. Baquero, Delta State
+// Replicated Data Types (2018), section 7.
 #pragma once
 
 #include <phoenix/crdt/detail/causal.hpp>
@@ -200,7 +201,7 @@ public:
     }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        return meter(this->inner_) + meter(value_);
+        return meter(this->inner_) + meter(value_) + meter(pass_);
     }
 
     [[nodiscard]] static resettable_store read(byte_reader& in, const causal_context& context) {
@@ -219,6 +220,24 @@ private:
     /// one of two equal writes. The order follows the clock, since a count would start anew after a removal. A replica
     /// that still lacks the removal could then drop a later write in favour of a removed one.
     using rank = std::tuple<timestamp, std::uint64_t, std::uint64_t>;
+
+    /// A search for covered writes, from the latest to the earliest. It is spread over several writes, since the
+    /// leq() of a user's type may take time in proportion to the whole value.
+    struct pass {
+        replica_id writer;
+        /// The latest write is last.
+        std::vector<std::string> unexamined = {};
+        /// The join of the writer's own writes among those that were examined.
+        Lattice later{};
+        std::vector<std::string> covered = {};
+        std::size_t covered_bytes = 0;
+        /// The size of all keys at the start.
+        std::size_t bytes = 0;
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+            return meter(unexamined) + meter(later) + meter(covered);
+        }
+    };
 
     [[nodiscard]] static std::string key_of(const rank& order, const Lattice& delta) {
         byte_writer out;
@@ -281,6 +300,9 @@ private:
     }
 
     void rebuild() {
+        // The writes in `pass::later` may be gone, and then cover nothing.
+        interrupted_passes_ += pass_.size();
+        pass_ = std::vector<pass>();
         value_ = join_writes();
         bytes_ = 0;
         for (const auto& each : this->inner_) {
@@ -290,10 +312,6 @@ private:
     }
 
     [[gnu::cold]] void audit() const {
-        // A larger state is hashed in slices, since one step for all of it would take too long.
-        if (this->inner_.size() > unsliced_entries_max) {
-            return;
-        }
         detail::join_audit& found = *detail::join_audit::current;
         found.writes += this->inner_.size();
         try {
@@ -309,6 +327,10 @@ private:
     Lattice value_{};
     std::size_t bytes_ = 0;
     std::size_t bytes_after_pass_ = 0;
+    /// Has at most one element. Unlike an optional, it takes little room while no pass is under way.
+    std::vector<pass> pass_;
+    /// Since the last pass that has ended.
+    std::size_t interrupted_passes_ = 0;
 };
 
 template <delta_crdt Lattice>
@@ -327,9 +349,8 @@ public:
         try {
             if (const Lattice added = raise(mine_.value_, state); !crdt::is_bottom(added)) {
                 put(added, time);
-                if (mine_.bytes_ >= 2 * mine_.bytes_after_pass_) {
-                    drop_covered();
-                    mine_.bytes_after_pass_ = mine_.bytes_;
+                if (!mine_.pass_.empty() || mine_.bytes_ >= 2 * mine_.bytes_after_pass_) {
+                    advance_pass();
                 }
             }
         } catch (...) {
@@ -393,29 +414,50 @@ private:
     /// Only this replica's writes count as covering, since each receiver of the delta has them. If it lacked a covering
     /// write, its value would fall. Nor can the delta repeat such a write: a member that returns after its exclusion
     /// would then bring back data that the others have removed and forgotten.
-    void drop_covered() {
-        Lattice later{};
-        std::vector<std::string> covered;
-        std::size_t covered_bytes = 0;
-        for (const auto& [order, write] : mine_.latest_first()) {
-            bool is_own = false;
-            write->store.for_each_dot(
-                [&](detail::compact_dot each) { is_own = each.slot() == edit_.here(); });
-            const Lattice written = delta_of(write->key);
-            if (is_own ? crdt::is_bottom(raise(later, written)) : written.leq(later)) {
-                covered.push_back(write->key);
-                covered_bytes += write->key.size();
+    void advance_pass() {
+        const replica_id here = edit_.context().replica(edit_.here());
+        if (mine_.pass_.empty() || mine_.pass_.front().writer != here) {
+            mine_.pass_.assign(1, pass{.writer = here, .bytes = mine_.bytes_});
+            const auto writes = mine_.latest_first();
+            for (auto each = writes.rbegin(); each != writes.rend(); ++each) {
+                mine_.pass_.front().unexamined.push_back(each->second->key);
             }
         }
+        pass& current = mine_.pass_.front();
+        // A comparison may cost as much as the whole state. A small state can thus afford more of them.
+        constexpr std::size_t bytes_compared = 512UL * 1024;
+        std::size_t steps = std::max<std::size_t>(bytes_compared / mine_.bytes_, 16);
+        // Without this, the removals of other replicas could keep a slow writer from ever ending a pass.
+        steps <<= std::min<std::size_t>(mine_.interrupted_passes_, 12);
+        for (; steps > 0 && !current.unexamined.empty(); --steps, current.unexamined.pop_back()) {
+            const std::string& key = current.unexamined.back();
+            bool is_own = false;
+            mine_.inner_.find(key)->for_each_dot(
+                [&](detail::compact_dot each) { is_own = each.slot() == edit_.here(); });
+            const Lattice written = delta_of(key);
+            if (is_own ? crdt::is_bottom(raise(current.later, written)) : written.leq(current.later)) {
+                current.covered.push_back(key);
+                current.covered_bytes += key.size();
+            }
+        }
+        if (current.unexamined.empty()) {
+            drop_covered(std::exchange(mine_.pass_, std::vector<pass>()).front());
+        }
+    }
+
+    void drop_covered(const pass& ended) {
+        mine_.interrupted_passes_ = 0;
+        mine_.bytes_after_pass_ = ended.bytes;
         // Each receiver rebuilds its value. A few bytes are not worth that.
-        if (3 * covered_bytes < mine_.bytes_) {
+        if (3 * ended.covered_bytes < ended.bytes) {
             return;
         }
-        for (const std::string& key : covered) {
+        for (const std::string& key : ended.covered) {
             mine_.inner_.erase(key, edit_.mine, [this](detail::compact_dot each) { edit_.supersede(each); });
             delta_.inner_.erase(key, edit_.delta);
         }
-        mine_.bytes_ -= covered_bytes;
+        mine_.bytes_ -= ended.covered_bytes;
+        mine_.bytes_after_pass_ -= ended.covered_bytes;
         delta_.rebuild();
     }
 
