@@ -230,8 +230,7 @@ public:
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     update(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, const call_options& options = {}) {
-        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::update, std::move(key),
-                                           crdt::detail::encode_message(argument), std::nullopt, options));
+        return write(operation_kind::update, what, std::move(key), argument, std::nullopt, options);
     }
 
     /// Like the function above, and sets the deadline in the same step.
@@ -239,8 +238,7 @@ public:
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     update(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, expiry ends, const call_options& options = {}) {
-        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::update, std::move(key),
-                                           crdt::detail::encode_message(argument), ends, options));
+        return write(operation_kind::update, what, std::move(key), argument, ends, options);
     }
 
     /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
@@ -248,16 +246,14 @@ public:
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     shrink(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, const call_options& options = {}) {
-        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::shrink, std::move(key),
-                                           crdt::detail::encode_message(argument), std::nullopt, options));
+        return write(operation_kind::shrink, what, std::move(key), argument, std::nullopt, options);
     }
 
     template <class T, class Argument, class Result>
     [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
     shrink(keyspace_operation<T, Argument, Result> what, std::string key,
            const std::type_identity_t<Argument>& argument, expiry ends, const call_options& options = {}) {
-        return value_after<Result>(operate(what.id_, what.preferred_, operation_kind::shrink, std::move(key),
-                                           crdt::detail::encode_message(argument), ends, options));
+        return write(operation_kind::shrink, what, std::move(key), argument, ends, options);
     }
 
     /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
@@ -455,6 +451,15 @@ private:
         const result<operation_reply> written = co_await std::move(write);
         // The write has happened, so refusing the members of a later release would only lose the known ones, too.
         co_return decode_reply<Result>(written, crdt::unknown_members::skip);
+    }
+
+    /// Carries out every form of update() and shrink(). These are overloads, so that options can be given in braces.
+    template <class T, class Argument, class Result>
+    [[nodiscard]] net::task<result<typename keyspace_operation<T, Argument, Result>::value_type>>
+    write(operation_kind kind, keyspace_operation<T, Argument, Result> what, std::string key,
+          const Argument& argument, std::optional<expiry> ends, const call_options& options) {
+        return value_after<Result>(operate(what.id_, what.preferred_, kind, std::move(key),
+                                           crdt::detail::encode_message(argument), ends, options));
     }
 
     /// True if the object has local changes that are not in a batch yet.
