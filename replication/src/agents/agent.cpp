@@ -12,9 +12,11 @@ namespace phoenix::replication::agents::detail {
 namespace {
 
 [[nodiscard]] net::task<result<>> read_field(field_handle field, call_options options) {
-    // Unless a token asks for more, an agent is read from this node's copies.
-    if (!options.level && options.token == nullptr) {
+    // By default, an agent is read from this node's copies. A linearizable read meets every other level.
+    if (!options.level || options.level->is_local()) {
         options.level = consistency_level::local;
+    } else if (field.slot->where() == tier::consensus && !options.level->is_durable()) {
+        options.level = consistency_level::majority;
     }
     co_return co_await field.slot->locate(options, field.floor);
 }
@@ -47,7 +49,10 @@ net::task<result<>> remove_agent(handle_list fields, call_options options) {
         if (result<> possible = each.slot->check_removable(); !possible) {
             co_return each.slot->named(std::move(possible));
         }
-        removals.push_back(each.slot->remove(removal_scope::agent, options));
+        // The level and the token are meant for the fields in keyspaces. They must fail before the first removal.
+        const call_options own = each.slot->find_cell() != nullptr ? options : call_options(options.timeout);
+        each.slot->check_options(own);
+        removals.push_back(each.slot->remove(own));
     }
     const std::vector<result<raft::operation_id>> all = co_await net::when_all(std::move(removals));
     if (all.empty()) {
@@ -69,9 +74,7 @@ net::task<result<agent_description>> describe_agent(handle_list fields, call_opt
     agent_description found;
     std::set<node_id> replicas;
     for (const auto& [slot, floor] : fields) {
-        if (slot->has_value() && slot->is_shared()) {
-            found.version.join(slot->backend().times().to_vector());
-        }
+        found.version.join(slot->backend().times().to_vector());
         if (slot->is_shared() || !has_shared_fields) {
             const std::vector<node_id> nodes = slot->backend().replicas();
             replicas.insert(nodes.begin(), nodes.end());

@@ -125,6 +125,10 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     (void)limit.update(add_later);
     // says: update() of a CRDT passes an editor: declare the parameter as auto
     (void)hits.update([](counter& /*count*/) {});
+    // says: update() may call its function more than once: remove `mutable`
+    (void)limit.update([next = 0](int& number) mutable { number = ++next; });
+    // says: update() may call its function more than once: remove `mutable`
+    (void)hits.update([next = 0](auto count) mutable { count.increment(++next); });
     // says: destroys a temporary struct or lambda twice
     (void)name.update([prefix](std::string& text) { text = prefix; });
     // says: a task is not its result: write co_await before the call

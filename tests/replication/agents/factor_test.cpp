@@ -308,6 +308,73 @@ BOOST_FIXTURE_TEST_CASE(a_handle_reads_no_older_value_after_its_replica_has_chan
     BOOST_TEST(value_of(user, reader.number.read()) == 2);
 }
 
+/// The node `user` has seen the values 1 and 2, of which only replicas[0] has the second. That replica is now isolated.
+struct lagging_lab : factor_lab {
+    lagging_lab() {
+        apply(replicas[0], on(replicas[0]).number.set(1, all.durable()));
+        apply(replicas[0], on(replicas[0]).hits.update(increment, all.durable()));
+        testing::cut(node(replicas[0]), replicas[1]);
+        testing::cut(node(user), replicas[1]);
+        world.run_for(10ms);
+        watching[0] = reader.number.on_change([this](int now) { numbers.push_back(now); });
+        watching[1] =
+            reader.hits.on_change([this](const counter& now) { counts.push_back(int(now.value())); });
+        world.run_for(100ms);
+        world.stall_disk(machine(replicas[0]), 1s);
+        apply(replicas[0], on(replicas[0]).number.set(2));
+        apply(replicas[0], on(replicas[0]).hits.update(increment));
+        world.run_for(100ms);
+        BOOST_TEST_REQUIRE(have_seen({1, 2}));
+        world.isolate(machine(replicas[0]));
+        testing::heal(node(user), replicas[1]);
+    }
+
+    [[nodiscard]] bool have_seen(const std::vector<int>& values) const {
+        return numbers == values && counts == values;
+    }
+
+    agent<worker>& reader = on(user);
+    std::vector<int> numbers;
+    std::vector<int> counts;
+    std::array<subscription, 2> watching;
+};
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_no_older_value_after_its_replica_has_changed, lagging_lab) {
+    world.run_for(90s);
+    BOOST_TEST(value_of(user, on(user).number.read()) == 1, "a new handle has read nothing");
+    BOOST_TEST(have_seen({1, 2}));
+    BOOST_TEST((await(user, reader.number.read(300ms)).error == errc::unavailable),
+               "an event counts as a read");
+    world.rejoin(machine(replicas[0]));
+    testing::heal(node(replicas[0]), replicas[1]);
+    world.run_for(15s);
+    apply(replicas[1], on(replicas[1]).number.set(3));
+    apply(replicas[1], on(replicas[1]).hits.update(increment));
+    propagate();
+    BOOST_TEST(have_seen({1, 2, 3}));
+    BOOST_TEST(!at(user).has_said("may undo a write"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_goes_on_once_no_replica_has_what_it_has_seen, lagging_lab) {
+    restart(at(replicas[0]), net::sim::ending::lost_power);
+    world.rejoin(machine(replicas[0]));
+    world.run_for(90s);
+    BOOST_TEST(have_seen({1, 2, 1}));
+    BOOST_TEST(at(user).has_said("may undo a write"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_function_that_could_not_be_recorded_still_has_the_values_that_it_moves,
+                        factor_lab) {
+    std::string text(100, 'x');
+    apply(user, on(user).audit.update([&text](auto entries) {
+        entries.append(std::move(text));
+        entries.trim(crdt::log_cursor());
+    }));
+    const log<std::string> entries = value_of(user, on(user).audit.read());
+    BOOST_TEST_REQUIRE(entries.size() == 1U);
+    BOOST_TEST(*entries.begin() == std::string(100, 'x'));
+}
+
 BOOST_FIXTURE_TEST_CASE(overlapping_updates_keep_their_order_on_a_node_that_is_no_replica, factor_lab) {
     agent<worker>& writer = on(user);
     const auto assign = [](int& number) {

@@ -280,7 +280,8 @@ BOOST_AUTO_TEST_CASE(ttl) {
         world.run_for(3s);
         BOOST_TEST(!value_of(3, (on(3).*member).find()));
         apply(3, (on(3).*member).update([](std::string& names) { names += "carol"; }));
-        BOOST_TEST(value_of(1, (on(1).*member).read(consistency_level::all)) == "carol");
+        const auto level = member == &worker::lease ? consistency_level::majority : consistency_level::all;
+        BOOST_TEST(value_of(1, (on(1).*member).read(level)) == "carol");
     }
     world.run_for(60s);
     BOOST_TEST(cells_on(1) == 0U);
@@ -648,14 +649,14 @@ BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
     apply(1, on(1).name.set("ann", consistency_level::majority));
     BOOST_TEST(says(text_of(1, on(1).name.set("bob", call_options(consistency_level::all, 1s))),
                     {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(text_of(1, on(1).sequence.set(1, consistency_level::all)),
-                    {"rejected", "a majority of the voters"}));
+    BOOST_TEST(says(error_of([&] { (void)await(1, on(1).sequence.set(1, consistency_level::all)); }),
+                    {"a majority of the voters"}));
     BOOST_TEST(says(text_of(3, on(3).payment.set("x", call_options(consistency_level::nodes(1), 1s))),
                     {"unconfirmed", "2 disks"}));
     BOOST_TEST(says(error_of([&] { value_of(3, on(3).name.read(consistency_level::majority)); }),
                     {"level not met"}));
-    BOOST_TEST(says(text_of(1, on(1).scratch.set(1, consistency_level::majority)),
-                    {"rejected", "no consistency levels"}));
+    BOOST_TEST(says(error_of([&] { (void)await(1, on(1).scratch.set(1, consistency_level::majority)); }),
+                    {"no consistency levels"}));
     BOOST_TEST(value_of(1, on(1).scratch.read()) == 0);
     world.rejoin(machine(3));
     apply(1, on(1).sequence.set(2, consistency_level::majority.durable()));

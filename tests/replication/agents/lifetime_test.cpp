@@ -245,17 +245,17 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
         const node_id id(1 + random() % 3);
         const std::size_t which = random() % 2;
         field<counter>& hits = on(id).*counters[1 + which];
+        const consistency_level level = which == 0 ? consistency_level::all : consistency_level::majority;
         if (const auto action = random() % 9; action < 1) {
             restart(at(id), net::sim::ending::lost_power);
             await([&] { return at(id).is_running() && !at(id)->is_loading(); });
         } else if (action < 6) {
-            const consistency_level level = which == 0 ? consistency_level::all : consistency_level::majority;
             apply(id, hits.update(increment, call_options(level.durable(), 20s)));
             apply(id, on(id).total.update(increment, call_options(consistency_level::all.durable(), 20s)));
             ++expected[which];
         } else {
             BOOST_TEST_REQUIRE(await(id, node(id).agents().group().catch_up()).is_ok());
-            BOOST_TEST_REQUIRE(value_of(id, hits.read(consistency_level::all)).value() == expected[which]);
+            BOOST_TEST_REQUIRE(value_of(id, hits.read(level)).value() == expected[which]);
             BOOST_TEST_REQUIRE(value_of(id, on(id).total.read(consistency_level::all)).value() ==
                                expected[0] + expected[1]);
             apply(id, on(id).remove(call_options(consistency_level::all.durable(), 20s)));
@@ -329,7 +329,8 @@ BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {
     const consistency_level local = consistency_level::local;
     apply(1, on(1).shared.set(1, call_options(local, 1s, &token)));
     BOOST_TEST(!await(2, on(2).shared.read(call_options(local, 100ms, &token))));
-    BOOST_TEST((await(1, on(1).draft.read(call_options(local, 1s, &token))).error == errc::invalid_options));
+    BOOST_TEST(says(error_of([&] { (void)await(1, on(1).draft.read(call_options(local, 1s, &token))); }),
+                    {"no tokens"}));
     world.rejoin(machine(2));
     BOOST_TEST(value_of(2, on(2).shared.read(call_options(local, 10s, &token))) == 1);
 }

@@ -45,6 +45,16 @@ struct result_lab : testing::any_state_lab {
         return found.outcome == expected && found.error == error && !found.reason.empty();
     }
 
+    template <class Value>
+    [[nodiscard]] bool throws_invalid_options(net::task<result<Value>> work) {
+        try {
+            (void)await(1, std::move(work));
+        } catch (const std::system_error& e) {
+            return e.code() == errc::invalid_options;
+        }
+        return false;
+    }
+
     agents::agent<one_of_each>& fields = open<one_of_each>(1);
 };
 
@@ -117,10 +127,58 @@ BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) 
     BOOST_TEST(ends(oversized.update(count_up, call_options(consistency_level::all, 1s)), outcome::rejected,
                     errc::limit_exceeded));
     BOOST_TEST(oversized->value() == 0);
-    BOOST_TEST(ends(fields.own.set(1, consistency_level::all), outcome::rejected, errc::invalid_options));
-    BOOST_TEST(ends(fields.own.remove(consistency_level::all), outcome::rejected, errc::invalid_options));
     BOOST_TEST(ends(fields.brief.persist(), outcome::rejected, errc::invalid_request));
     BOOST_TEST(ends(fields.agreed.set(1, 10ms), outcome::rejected, errc::unavailable));
+}
+
+BOOST_FIXTURE_TEST_CASE(an_option_that_a_field_cannot_honour_throws_and_changes_nothing, result_lab) {
+    bootstrap();
+    apply(1, fields.own.set(1));
+    apply(1, fields.shared.set(1));
+    apply(1, fields.agreed.set(1));
+    BOOST_TEST(throws_invalid_options(fields.own.set(2, consistency_level::all)));
+    BOOST_TEST(throws_invalid_options(fields.own.remove(consistency_level::all)));
+    BOOST_TEST(throws_invalid_options(fields.own.expire_after(0s, consistency_level::all)));
+    BOOST_TEST(throws_invalid_options(fields.shared.set(2, consistency_level::nodes(4))));
+    BOOST_TEST(throws_invalid_options(fields.agreed.set(2, consistency_level::all)));
+    BOOST_TEST(throws_invalid_options(fields.remove(consistency_level::nodes(4))));
+    causal_token token;
+    const call_options session(consistency_level::local, 1s, &token);
+    BOOST_TEST(throws_invalid_options(node(1).agents().list<one_of_each>("", "", 9, session)));
+    BOOST_TEST(
+        throws_invalid_options(node(1).agents().list<one_of_each>("", "", 9, consistency_level::nodes(4))));
+    const auto seen = value_of(1, fields.snapshot());
+    BOOST_TEST(
+        (seen[&one_of_each::own] == 1 && seen[&one_of_each::shared] == 1 && seen[&one_of_each::agreed] == 1));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_consensus_field_is_read_at_the_levels_of_a_kv, result_lab) {
+    bootstrap();
+    apply(1, fields.agreed.set(1));
+    for (const consistency_level level :
+         {consistency_level::all, consistency_level::nodes(1), consistency_level::majority.durable(),
+          consistency_level::local.durable()}) {
+        BOOST_TEST(throws_invalid_options(fields.agreed.read(level)));
+    }
+    BOOST_TEST(value_of(1, fields.agreed.read(consistency_level::local)) == 1);
+    BOOST_TEST(value_of(1, fields.agreed.read(consistency_level::majority)) == 1);
+    BOOST_TEST(value_of(1, fields.snapshot(consistency_level::all))[&one_of_each::agreed] == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_session_sees_its_writes_to_all_shared_fields_of_an_agent, result_lab) {
+    bootstrap();
+    causal_token token;
+    const call_options session(consistency_level::local, 1s, &token);
+    auto& elsewhere = open<one_of_each>(3);
+    world.isolate(machine(3));
+    apply(1, fields.agreed.set(2, session));
+    BOOST_TEST(!await(3, elsewhere.snapshot(session)), "this node's copy lacks the commit");
+    world.rejoin(machine(3));
+    propagate();
+    apply(1, fields.shared.set(1, session));
+    const auto seen = value_of(3, elsewhere.snapshot(session));
+    BOOST_TEST((seen[&one_of_each::shared] == 1 && seen[&one_of_each::agreed] == 2));
+    BOOST_TEST(value_of(3, elsewhere.describe(session)).last_modified.has_value());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -118,9 +118,9 @@ void cache_client::finish_get(link_id link, const std::string& key, result<codec
     }
     if (shared_.is_watched(key)) {
         const cache_entry entry{answer.version, answer.value};
-        shared_.observer->found(key, answer.version != 0 ? &entry : nullptr,
-                                answer.ttl > net::nanoseconds(0) ? net::later(shared_.now(), answer.ttl)
-                                                                 : net::no_deadline);
+        shared_.observer->on_entry(key, answer.version != 0 ? &entry : nullptr,
+                                   answer.ttl > net::nanoseconds(0) ? net::later(shared_.now(), answer.ttl)
+                                                                    : net::no_deadline);
     }
 }
 

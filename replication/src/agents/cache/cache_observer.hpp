@@ -17,7 +17,7 @@ public:
 
     /// Called with each answer of a watched key's owner; at the owner, also after each update. `entry` is null for a
     /// miss. `expiry` is the end of the TTL, late by the delay of the link.
-    virtual void found(std::string_view key, const cache_entry* entry, net::monotonic_time expiry) = 0;
+    virtual void on_entry(std::string_view key, const cache_entry* entry, net::monotonic_time expiry) = 0;
 
 protected:
     ~cache_observer() = default;

@@ -13,8 +13,8 @@ const cache_store::stored* cache_owner::find(net::monotonic_time now, std::strin
 void cache_owner::report(net::monotonic_time now, std::string_view key) {
     if (shared_.is_watched(key)) {
         const cache_store::stored* const found = find(now, key);
-        shared_.observer->found(key, found != nullptr ? &found->entry : nullptr,
-                                found != nullptr ? found->expiry : net::no_deadline);
+        shared_.observer->on_entry(key, found != nullptr ? &found->entry : nullptr,
+                                   found != nullptr ? found->expiry : net::no_deadline);
     }
 }
 

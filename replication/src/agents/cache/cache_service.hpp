@@ -20,32 +20,24 @@
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
-#include "agents/cache/cache_entry.hpp"
-#include "agents/cache/cache_observer.hpp"
+#include "agents/cache/cache_client.hpp"
+#include "agents/cache/cache_owner.hpp"
+#include "cluster/membership.hpp"
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-namespace phoenix::net {
-class loop;
-} // namespace phoenix::net
-
 namespace phoenix::replication::agents {
 
 class cache_service final : public protocol {
 public:
-    /// An update of a longer key is rejected.
-    static constexpr std::size_t key_bytes_max = 512;
-
     /// Throws errc::invalid_options.
     cache_service(net::loop& owner, const cache_options& options);
-    ~cache_service() override;
 
     /// Returns this node's own entry or its leased copy, and marks it as recently used; null if there is none, or if
     /// its TTL has passed. The result is valid until the next call of the service or the next suspension.
@@ -76,17 +68,17 @@ public:
                                                               std::string after, net::nanoseconds timeout);
 
     /// Sets the only observer, which must live as long as the node runs.
-    void set_observer(cache_observer& observer) noexcept;
+    void set_observer(cache_observer& observer) noexcept { shared_.observer = &observer; }
 
     /// Asks the owner for a watched key, which also renews the lease. The observer gets the answer, if one arrives.
     /// Returns false if the owner cannot be asked now.
     bool refresh(const std::string& key);
 
     /// Returns the current length of a lease. It follows the round trip: see cache_options::lease_max.
-    [[nodiscard]] net::nanoseconds lease() const noexcept;
+    [[nodiscard]] net::nanoseconds lease() const noexcept { return shared_.lease; }
 
     /// Returns the id of the key's owner, according to this node's member list; 0 before the node runs.
-    [[nodiscard]] node_id owner_of(std::string_view key) const noexcept;
+    [[nodiscard]] node_id owner_of(std::string_view key) const noexcept { return shared_.owner_of(key); }
 
     [[nodiscard]] cache_status status() const;
 
@@ -103,14 +95,38 @@ public:
                  const codec::received_frame& /*frame*/) override {}
 
     void tick(net::monotonic_time now, protocol_output& out) override;
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+
     [[nodiscard]] bool delays_stop() const noexcept override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
 private:
-    struct parts;
+    /// Lets the observer of a watched key see the update, or a later one, before it returns.
+    [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout);
+    /// True if a later process with the same node id is known.
+    [[nodiscard]] bool is_replaced(const crdt::replica_id& process) const noexcept;
+    /// Follows the node's identity, phase and member list. Call it only during calls from the node.
+    void observe_node();
+    void answer_with_promise(const rpc_call& call, const codec::cache_promise_request& ask);
+    void answer_with_keys(call_id call, const codec::rpc_value& request);
 
-    std::unique_ptr<parts> parts_;
+    detail::cache_context shared_;
+    detail::authority authority_{shared_};
+    detail::cache_owner owner_{shared_, authority_};
+    detail::cache_client client_{shared_};
+    subscription serving_;
+    subscription serving_keys_;
+    subscription serving_promises_;
+    subscription serving_revocations_;
+
+    const crdt::replica_id* node_self_ = nullptr;
+    const membership* others_ = nullptr;
+    membership::version_type observed_;
+    std::uint64_t view_ = 0;
+    net::monotonic_time next_tick_ = net::no_deadline;
+    std::uint64_t hits_ = 0;
+    std::uint64_t misses_ = 0;
 };
 
 } // namespace phoenix::replication::agents

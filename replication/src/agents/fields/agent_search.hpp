@@ -4,6 +4,7 @@
 // ones, which makes it independent of the order of the offers, and of duplicates among them.
 #pragma once
 
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/cell_home.hpp"
@@ -36,31 +37,26 @@ public:
     [[nodiscard]] net::task<result<key_page>> run();
 
 private:
-    /// Waits until this node's copies meet the level. Throws std::system_error.
-    [[nodiscard]] net::task<> prepare();
+    /// A step is the look at one key.
+    static constexpr std::size_t steps_per_turn = 4096;
+
     [[nodiscard]] net::task<> find_in_store();
     [[nodiscard]] net::task<> offer_cell(std::string key, cell_scan* filter);
-    /// Searches the group's state for a consensus field, and the slots for a local one.
-    [[nodiscard]] net::task<> find_in_memory(const field_definition* field);
+    [[nodiscard]] net::task<> find_in_slots(const field_definition* field);
+    [[nodiscard]] net::task<> find_in_group(const field_definition* field);
     [[nodiscard]] net::task<> find_in_cache(node_id owner, const field_definition* field);
 
-    /// True if the id is new, and belongs on the page as far as is known.
-    [[nodiscard]] bool wants(std::string_view id) const;
     /// True if neither this id nor a higher one belongs on the page.
     [[nodiscard]] bool is_beyond(std::string_view id) const;
-    void add(std::string_view id);
-    [[nodiscard]] bool needs_group() const;
-    /// Counts a step. Returns true if this turn has done enough.
-    [[nodiscard]] bool is_turn_over() noexcept;
-    /// Throws std::system_error if this node's copies are incomplete afterwards.
-    [[nodiscard]] net::task<> next_turn();
+    /// Adds the id in a key, if it belongs on the page as far as is known.
+    void offer(std::string_view key);
 
     field_context& context_;
     const kept_fields& kept_;
     const query query_;
     /// At most one more than the limit, to show whether another page follows.
     std::set<std::string, std::less<>> ids_;
-    std::size_t steps_ = 0;
+    net::turn_budget budget_{context_.loop, steps_per_turn};
 };
 
 } // namespace phoenix::replication::agents::detail

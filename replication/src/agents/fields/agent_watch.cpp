@@ -4,10 +4,8 @@
 
 #include "agents/fields/raft_backend.hpp"
 #include "base/failure.hpp"
-#include "shard/store/change_feed.hpp"
 
 #include <algorithm>
-#include <exception>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
@@ -80,8 +78,7 @@ void agent_watch::report(std::size_t index, std::string_view key, fingerprint co
     try {
         callback_(event);
     } catch (...) {
-        context_.watches.changes().defer(
-            [failure = std::current_exception()] { std::rethrow_exception(failure); });
+        context_.report_failure();
     }
 }
 
@@ -104,7 +101,7 @@ void agent_watch::follow_cells(std::size_t index) {
             index, space != nullptr ? raw_keyspace::of(*space).followed_objects() : context_.store, *patch);
     };
     sources_.push_back(space != nullptr ? raw_keyspace::of(*space).follow(std::move(request), examine)
-                                        : context_.watches.changes().follow(std::move(request), examine));
+                                        : context_.changes.follow(std::move(request), examine));
 }
 
 void agent_watch::examine_cell(std::size_t index, const object_store& store,
@@ -171,7 +168,7 @@ void agent_watch::check_loaded() {
         return;
     }
     // The last objects that the node has loaded may be in the next round.
-    context_.watches.changes().defer([weak = weak_from_this(), notify = std::exchange(on_loaded_, nullptr)] {
+    context_.changes.defer([weak = weak_from_this(), notify = std::exchange(on_loaded_, nullptr)] {
         if (const std::shared_ptr<agent_watch> watch = weak.lock();
             watch != nullptr && !watch->sources_.empty()) {
             notify();

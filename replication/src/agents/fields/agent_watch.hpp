@@ -8,7 +8,6 @@
 #include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/field_context.hpp"
-#include "agents/fields/watch_list.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -2,6 +2,8 @@
 
 #include <phoenix/net/sleep.hpp>
 
+#include "agents/cache/cache_service.hpp"
+
 namespace phoenix::replication::agents::detail {
 
 tier_backend::pending_update cache_backend::update(field_operation& change, const field_call& call) {

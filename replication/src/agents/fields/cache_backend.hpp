@@ -13,9 +13,6 @@ public:
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          field_call call) override;
     std::optional<field_source> held() override;
-
-    bool has_value() override { return false; }
-
     std::optional<field_source> try_read() override;
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;

@@ -5,7 +5,6 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 
-#include "agents/fields/watch_list.hpp"
 #include "shard/shard.hpp"
 
 #include <fmt/format.h>
@@ -77,7 +76,7 @@ object_store* cell_home::placed_store() const {
 
 change_feed* cell_home::changes() const {
     if (space_ == nullptr) {
-        return &context_->watches.changes();
+        return &context_->changes;
     }
     replication::detail::shard* const copy = raw().serving_copy(shard_);
     return copy != nullptr ? &copy->subscribers().changes() : nullptr;
@@ -204,11 +203,6 @@ net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, oper
                                                    consistency_level wanted, net::monotonic_time deadline,
                                                    raw_options extras) const {
     const std::size_t factor = space_->options().factor;
-    if (!wanted.is_met_by(true, factor - 1, factor)) {
-        co_return result<>::rejected(
-            errc::level_not_met,
-            fmt::format("level not met: the field's replication factor is only {}", factor));
-    }
     // A small cluster may once have been larger, so only the shard knows which copies a majority read must hear.
     const bool is_majority_read =
         kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;

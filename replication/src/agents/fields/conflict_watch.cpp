@@ -1,11 +1,8 @@
 #include "agents/fields/conflict_watch.hpp"
 
 #include "agents/fields/value_register.hpp"
-#include "agents/fields/watch_list.hpp"
-#include "shard/store/change_feed.hpp"
 
 #include <array>
-#include <exception>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -63,9 +60,7 @@ void conflict_watch::examine(watched_cells& cells, const std::string& key) {
     if (!found) {
         cells.open.erase(key);
     } else if (std::exchange(cells.open[key], *found).ticket != found->ticket) {
-        subscribers_.call(*found, [this](const std::exception_ptr& failure) {
-            context_.watches.changes().defer([failure] { std::rethrow_exception(failure); });
-        });
+        subscribers_.call(*found, std::bind_front(&field_context::report_failure, &context_));
     }
 }
 
@@ -73,7 +68,7 @@ subscription conflict_watch::subscribe(std::function<void(const field_conflict&)
     const auto shared = std::make_shared<decltype(callback)>(std::move(callback));
     for (const watched_cells& cells : watched_) {
         for (const auto& each : cells.open) {
-            context_.watches.changes().defer([weak = std::weak_ptr(shared), conflict = each.second] {
+            context_.changes.defer([weak = std::weak_ptr(shared), conflict = each.second] {
                 if (const auto alive = weak.lock()) {
                     (*alive)(conflict);
                 }

@@ -10,16 +10,12 @@ namespace {
 
 [[nodiscard]] net::task<result<>> resolve_update(raft::kv agreed, raft::operation_id which,
                                                  call_options options) {
-    if (options.level || options.token != nullptr) {
-        co_return result<>::rejected(errc::invalid_options,
-                                     "resolving an update: expected no level and no token");
-    }
     if (which == raft::operation_id()) {
         co_return result<>::unknown(
             errc::invalid_request,
             "resolving an update: expected an id, which only a consensus field returns");
     }
-    co_return co_await agreed.resolve(which, options.timeout);
+    co_return co_await agreed.resolve(which, options);
 }
 
 } // namespace
@@ -29,7 +25,7 @@ std::vector<node_id> field_base::replicas() const {
 }
 
 net::task<result<raft::operation_id>> field_base::remove(const call_options& options) {
-    return detail::keep_open(slot_, any_slot().remove(detail::removal_scope::field, options));
+    return detail::keep_open(slot_, any_slot().remove(options));
 }
 
 net::task<result<bool>> field_base::expire_after(std::chrono::microseconds time,

@@ -70,7 +70,7 @@ crdt::timestamp field_cell::stamp() const {
 
 net::task<> field_cell::until_loaded(field_call call) {
     if (context_.host.is_loading()) {
-        co_await until_node_loaded(call.deadline);
+        co_await until_node_loaded(&context_, call.deadline);
     }
     const causal_token awaited = call.token != nullptr ? *call.token : causal_token();
     for (bool is_met = false; !is_met;) {
@@ -141,9 +141,9 @@ net::task<result<>> field_cell::fetch(consistency_level wanted, causal_token awa
     co_return result<>();
 }
 
-net::task<> field_cell::until_node_loaded(net::monotonic_time deadline) {
+net::task<> field_cell::until_node_loaded(field_context* context, net::monotonic_time deadline) {
     try {
-        co_await net::with_deadline(context_.host.caught_up(), deadline);
+        co_await net::with_deadline(context->host.caught_up(), deadline);
     } catch (const std::system_error& e) {
         rethrow_if_canceled(e);
         if (e.code() != net::errc::timed_out) {

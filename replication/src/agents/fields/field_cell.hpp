@@ -116,7 +116,7 @@ public:
     // --- Waiting. The first two throw `refusal`.
 
     /// Waits until the node has loaded its ordinary objects, and knows the members.
-    [[nodiscard]] net::task<> until_node_loaded(net::monotonic_time deadline);
+    [[nodiscard]] static net::task<> until_node_loaded(field_context* context, net::monotonic_time deadline);
 
     /// Also waits until the cell meets the level and has reached the token, fetches it unless it is here, and calls
     /// refresh().

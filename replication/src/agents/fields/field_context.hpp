@@ -9,16 +9,17 @@
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/result.hpp>
 
-#include "agents/cache/cache_service.hpp"
 #include "agents/exchange/schema_exchange.hpp"
 #include "agents/fields/cell_messages.hpp"
 #include "cluster/format_catalog.hpp"
 #include "raft/kv/kv_machine.hpp"
+#include "shard/store/change_feed.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <map>
 #include <memory>
@@ -28,9 +29,11 @@ namespace phoenix::replication {
 class keyspace;
 }
 
-namespace phoenix::replication::agents::detail {
+namespace phoenix::replication::agents {
+class cache_service;
+}
 
-class watch_list;
+namespace phoenix::replication::agents::detail {
 
 /// The functions of a node that fields need.
 class field_host {
@@ -71,7 +74,8 @@ struct field_context {
     raft::group group;
     cache_service& cache;
     const schema_exchange& schema;
-    watch_list& watches;
+    /// The feed of `store`. Its rounds deliver the events of all fields.
+    change_feed& changes;
     bool has_disk = false;
     /// Null until the service is attached.
     const format_catalog* formats = nullptr;
@@ -116,6 +120,11 @@ struct field_context {
 
     [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {
         return std::max(deadline - loop.now(), net::nanoseconds(0));
+    }
+
+    /// Lets the feed log the exception of a subscriber.
+    void report_failure(const std::exception_ptr& failure = std::current_exception()) const {
+        changes.defer([failure] { std::rethrow_exception(failure); });
     }
 
     void count(tier where, outcome kind) noexcept {

@@ -12,6 +12,7 @@
 #include "agents/fields/agent_search.hpp"
 #include "agents/fields/agent_watch.hpp"
 #include "agents/fields/field_cell.hpp"
+#include "agents/fields/field_watch.hpp"
 #include "agents/fields/tier_backend.hpp"
 #include "agents/fields/value_register.hpp"
 #include "base/builtin_protocol.hpp"
@@ -78,12 +79,12 @@ constexpr std::size_t agent_id_bytes_max = 256;
 field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
                              raft::raft_service& groups, schema declared, const cache_options& cache,
                              bool has_disk)
-    : schema_(std::move(declared)), watches_(changes), group_(groups.open("phoenix.fields", *agreed_)),
-      cache_(owner, cache), announcements_(describe(schema_)), conflict_server_(*this),
-      context_{owner,  *this,          store,    schema_, raft::kv(group_, agreed_), *agreed_, group_,
-               cache_, announcements_, watches_, has_disk} {
+    : schema_(std::move(declared)), group_(groups.open("phoenix.fields", *agreed_)), cache_(owner, cache),
+      announcements_(describe(schema_)), conflict_server_(*this),
+      context_{owner,  *this,          store,   schema_, raft::kv(group_, agreed_), *agreed_, group_,
+               cache_, announcements_, changes, has_disk} {
     context_.open = std::bind_front(&field_service::open_key, this);
-    cache_.set_observer(watches_);
+    cache_.set_observer(*this);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
@@ -135,9 +136,12 @@ net::task<> field_service::run() {
 
 net::task<> field_service::serve(net::scope& children, field_service* self) {
     self->context_.tasks = &children;
-    const scope_exit guard([self] { self->context_.tasks = nullptr; });
-    co_await net::when_all(self->keep_up(), self->watches_.run(), self->converter_.run(),
-                           self->kept_.run(self->census_));
+    self->kept_.report_to(self->census_);
+    const scope_exit guard([self] {
+        self->context_.tasks = nullptr;
+        self->kept_.report_to(nullptr);
+    });
+    co_await net::when_all(self->keep_up(), self->converter_.run());
 }
 
 // --- Slots.
@@ -199,8 +203,7 @@ net::task<result<key_page>> field_service::list_ids(replication::detail::cpp_typ
                     fmt::format("listing agents: expected a limit from 1 to {}, found {}", ids_max, limit));
     }
     if (options.token != nullptr) {
-        co_return result<>::rejected(errc::invalid_options,
-                                     "listing agents: expected no token: use the level majority");
+        throw_error(errc::invalid_options, "listing agents: expected no token: use the level majority");
     }
     agent_search search(context_, kept_,
                         {fields_of(schema_.kind_of(state).name), std::move(prefix), std::move(cursor), limit,
@@ -240,14 +243,28 @@ net::task<> field_service::keep_up() {
 void field_service::watch_copies() {
     std::vector<std::uint64_t> copies;
     for (const auto& [factor, space] : spaces_) {
-        for (std::uint32_t shard = 0; shard < space->options().shards && !watches_.empty(); ++shard) {
+        for (std::uint32_t shard = 0; shard < space->options().shards && !context_.slots.empty(); ++shard) {
             const object_store* const store = cell_home(context_, space, shard).store();
             copies.push_back(store != nullptr ? store->self().incarnation : 0);
         }
     }
     if (copies != copies_) {
         copies_ = std::move(copies);
-        watches_.schedule_all();
+        for (const auto& [key, slot] : context_.slots) {
+            slot.lock()->schedule_watches();
+        }
+    }
+}
+
+bool field_service::watches(std::string_view key) const {
+    const auto open = context_.slots.find(key);
+    return open != context_.slots.end() && open->second.lock()->is_watched();
+}
+
+void field_service::on_entry(std::string_view key, const cache_entry* entry, net::monotonic_time expiry) {
+    const std::shared_ptr<field_slot> slot = open_key(key);
+    for (field_watch* const each : slot->watches()) {
+        each->set_cached(entry, expiry);
     }
 }
 

@@ -4,13 +4,13 @@
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
+#include "agents/cache/cache_service.hpp"
 #include "agents/exchange/conflict_server.hpp"
 #include "agents/fields/cell_home.hpp"
 #include "agents/fields/conflict_watch.hpp"
 #include "agents/fields/field_context.hpp"
 #include "agents/fields/field_converter.hpp"
 #include "agents/fields/kept_fields.hpp"
-#include "agents/fields/watch_list.hpp"
 #include "raft/group/raft_service.hpp"
 
 #include <cstddef>
@@ -23,7 +23,11 @@
 namespace phoenix::replication::agents::detail {
 
 /// The node derives from this class to implement field_host.
-class field_service : public service, public agent_service, private conflict_source, private field_host {
+class field_service : public service,
+                      public agent_service,
+                      private conflict_source,
+                      private cache_observer,
+                      private field_host {
 public:
     /// Opens the fields' group in `groups`. `store`, `changes` and `groups` are those of the node.
     field_service(net::loop& owner, object_store& store, change_feed& changes, raft::raft_service& groups,
@@ -91,6 +95,10 @@ private:
                               std::function<void(const agent_event&)> callback,
                               std::function<void()> on_loaded) override;
 
+    // --- cache_observer
+    bool watches(std::string_view key) const override;
+    void on_entry(std::string_view key, const cache_entry* entry, net::monotonic_time expiry) override;
+
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
@@ -110,14 +118,13 @@ private:
     /// For each shard of these keyspaces, the incarnation of the copy that this node serves, or 0.
     std::vector<std::uint64_t> copies_;
     memory_census* census_ = nullptr;
-    watch_list watches_;
     const std::shared_ptr<raft::kv_machine> agreed_ = std::make_shared<raft::kv_machine>();
     raft::group group_;
     cache_service cache_;
     schema_exchange announcements_;
     conflict_server conflict_server_;
     field_context context_;
-    kept_fields kept_;
+    kept_fields kept_{context_.loop};
     conflict_watch conflicts_{context_};
     field_converter converter_{context_};
 };

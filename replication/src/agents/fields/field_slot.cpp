@@ -2,10 +2,10 @@
 
 #include "agents/fields/cache_backend.hpp"
 #include "agents/fields/cell_operations.hpp"
+#include "agents/fields/field_watch.hpp"
 #include "agents/fields/local_backend.hpp"
 #include "agents/fields/raft_backend.hpp"
 #include "agents/fields/store_backend.hpp"
-#include "agents/fields/watch_list.hpp"
 
 #include <fmt/format.h>
 
@@ -79,7 +79,15 @@ bool field_slot::is_pending() const noexcept {
 }
 
 void field_slot::report_local(const void* delta) {
-    context_.watches.add_local(key_, delta);
+    for (field_watch* const each : watches_) {
+        each->add_local(delta);
+    }
+}
+
+void field_slot::schedule_watches() {
+    for (field_watch* const each : watches_) {
+        each->schedule();
+    }
 }
 
 // --- Updates.
@@ -95,13 +103,21 @@ void field_slot::check_declaration() const {
 }
 
 void field_slot::check_options(const call_options& options) const {
-    if (!is_shared() && ((options.level && !options.level->is_local()) || options.token != nullptr))
-        [[unlikely]] {
-        throw refusal(
-            errc::invalid_options,
-            fmt::format("the tier {} has no consistency levels and no tokens: leave them out, or choose "
-                        "another tier",
-                        to_string(where())));
+    const consistency_level wanted = replication::detail::level_or_local(options);
+    if (wanted.is_local() && options.token == nullptr) [[likely]] {
+        return;
+    }
+    if (!is_shared()) {
+        throw_error(errc::invalid_options,
+                    fmt::format("{}: the tier {} has no consistency levels and no tokens: leave them out, or "
+                                "choose another tier",
+                                key_, to_string(where())));
+    }
+    // The keyspace would refuse the level only after the update has been applied.
+    const std::size_t factor = field_.declared.factor();
+    if (cell_ != nullptr && cell_->home().space() != nullptr && !wanted.is_met_by(true, factor - 1, factor)) {
+        throw_error(errc::invalid_options,
+                    fmt::format("{}: expected a level that its {} replicas can meet", key_, factor));
     }
 }
 
@@ -112,7 +128,7 @@ net::task<result<raft::operation_id>> field_slot::update(std::unique_ptr<field_o
     try {
         check_options(options);
         while (must_load()) {
-            co_await cell_->until_node_loaded(call.deadline);
+            co_await field_cell::until_node_loaded(&context_, call.deadline);
         }
         check_declaration();
         if (change->is_removal()) {
@@ -122,8 +138,8 @@ net::task<result<raft::operation_id>> field_slot::update(std::unique_ptr<field_o
         }
         tier_backend::pending_update pending = backend_->update(*change, call);
         if (!pending) {
-            if (is_watched_ && cell_ != nullptr && cell_->home().space() != nullptr) [[unlikely]] {
-                context_.watches.schedule(key_);
+            if (is_watched() && cell_ != nullptr && cell_->home().space() != nullptr) [[unlikely]] {
+                schedule_watches();
             }
             context_.count(where(), outcome::ok);
             co_return result<raft::operation_id>();
@@ -132,9 +148,7 @@ net::task<result<raft::operation_id>> field_slot::update(std::unique_ptr<field_o
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());
     }
-    if (is_watched_) {
-        context_.watches.schedule(key_);
-    }
+    schedule_watches();
     context_.count(where(), status.outcome);
     co_return result<raft::operation_id>(named(std::move(status)), change->proposal);
 }
@@ -150,11 +164,8 @@ result<> field_slot::check_removable() const {
                     field_.type));
 }
 
-net::task<result<raft::operation_id>> field_slot::remove(removal_scope scope, const call_options& options) {
-    // The options of a whole agent are meant for its fields in keyspaces.
-    const bool takes_options = scope == removal_scope::field || cell_ != nullptr;
-    return update(std::make_unique<field_removal>(*this),
-                  takes_options ? options : call_options(options.timeout));
+net::task<result<raft::operation_id>> field_slot::remove(const call_options& options) {
+    return update(std::make_unique<field_removal>(*this), options);
 }
 
 net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::microseconds> time,
@@ -166,16 +177,14 @@ net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::micr
     try {
         check_options(options);
         while (must_load()) {
-            co_await cell_->until_node_loaded(call.deadline);
+            co_await field_cell::until_node_loaded(&context_, call.deadline);
         }
         check_declaration();
         if (!time && field_.declared.ttl()) {
             throw refusal(errc::invalid_request, "the field's policy has a TTL: use expire_after() instead");
         }
         const result<bool> found = co_await backend_->expire_after(time, call);
-        if (is_watched_) {
-            context_.watches.schedule(key_);
-        }
+        schedule_watches();
         co_return result<bool>(named(found), found.value);
     } catch (const refusal& why) {
         co_return named(result<>::rejected(why.error, why.what()));
@@ -251,10 +260,6 @@ net::task<result<field_source>> field_slot::locate(call_options options, shared_
 std::optional<field_source> field_slot::held(read_floor* floor) {
     const std::optional<field_source> found = backend_->held();
     return found && (floor == nullptr || cell_->admit(*floor)) ? found : std::nullopt;
-}
-
-bool field_slot::has_value() {
-    return backend_->has_value();
 }
 
 void field_slot::throw_wrong_type() const {

@@ -1,14 +1,14 @@
 #include "agents/fields/field_watch.hpp"
 
-#include "agents/fields/field_cell.hpp"
+#include "agents/cache/cache_service.hpp"
 #include "agents/fields/local_backend.hpp"
 #include "agents/fields/raft_backend.hpp"
 #include "base/failure.hpp"
-#include "shard/store/change_feed.hpp"
 
 #include <algorithm>
 #include <chrono>
-#include <exception>
+#include <new>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
@@ -18,29 +18,27 @@ namespace {
 /// The interval at which a watch checks whether the node holds the field's value again.
 constexpr std::chrono::milliseconds held_poll(20);
 
-/// A subscriber that is further behind skips to the latest value.
-constexpr std::size_t watch_backlog_bytes_max = 16UL * 1024 * 1024;
-constexpr std::size_t patch_overhead_bytes = 256;
-
 } // namespace
 
 subscription follow_field(const field_base& field, const patch_maker& maker, patch_callback callback,
                           std::function<void()> on_loaded) {
-    return std::make_shared<field_watch>(field_access::bound_slot(field), maker, std::move(callback),
+    return std::make_shared<field_watch>(field_access::handle(field), maker, std::move(callback),
                                          std::move(on_loaded))
         ->start();
 }
 
-field_watch::field_watch(std::shared_ptr<field_slot> slot, const patch_maker& maker, patch_callback callback,
+field_watch::field_watch(field_handle field, const patch_maker& maker, patch_callback callback,
                          std::function<void()> on_loaded)
-    : slot_(std::move(slot)), context_(slot_->context()), cell_(slot_->find_cell()), list_(context_.watches),
-      maker_(maker), callback_(std::move(callback)), on_loaded_(std::move(on_loaded)) {}
+    : timer(&wake), slot_(std::move(field.slot)), context_(slot_->context()), cell_(slot_->find_cell()),
+      maker_(maker), callback_(std::move(callback)), on_loaded_(std::move(on_loaded)),
+      handle_floor_(std::move(field.floor)),
+      floor_(handle_floor_ != nullptr ? *handle_floor_ : read_floor()) {}
 
 subscription field_watch::start() {
-    list_.add(*slot_, *this);
     // The watch outlives its subscription if the subscriber ends that in its callback.
     subscription started(
         std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
+    slot_->watches().push_back(this);
     if (slot_->where() == tier::consensus) {
         commits_ = context_.agreed.on_change(
             slot_->key(),
@@ -59,7 +57,25 @@ void field_watch::close() noexcept {
     cell_changes_.end();
     remote_changes_.end();
     cell_patches_.end();
-    list_.remove(*slot_, *this);
+    context_.loop.disarm(*this);
+    std::erase(slot_->watches(), this);
+}
+
+void field_watch::wake_at(net::monotonic_time time) {
+    if (is_open_ && time < (is_armed() ? wake_time_ : net::no_deadline)) {
+        context_.loop.disarm(*this);
+        context_.loop.arm(*this, wake_time_ = time);
+    }
+}
+
+void field_watch::wake(net::timer& fired) noexcept {
+    auto& watch = static_cast<field_watch&>(fired);
+    try {
+        watch.schedule();
+    } catch (const std::bad_alloc&) {
+        // This does not allocate, since the timer has just left the queue.
+        watch.wake_at(watch.context_.loop.now() + held_poll);
+    }
 }
 
 // --- In a round.
@@ -68,13 +84,11 @@ void field_watch::schedule() {
     if (is_scheduled_ || slot_->where() == tier::consensus) {
         return;
     }
-    list_.changes().defer([weak = weak_from_this()] {
+    context_.changes.defer([weak = weak_from_this()] {
         if (const std::shared_ptr<field_watch> watch = weak.lock(); watch != nullptr && watch->is_open_) {
             // A round of the node covers all earlier changes, so it must not wait for the round of a placed copy.
             if (change_feed* const feed = watch->copy_ != 0 ? watch->cell_->home().changes() : nullptr) {
-                feed->deliver([&](const std::exception_ptr& failure) {
-                    watch->list_.changes().defer([failure] { std::rethrow_exception(failure); });
-                });
+                feed->deliver(std::bind_front(&field_context::report_failure, &watch->context_));
             }
             watch->is_scheduled_ = false;
             watch->update();
@@ -84,6 +98,9 @@ void field_watch::schedule() {
 }
 
 void field_watch::update() {
+    if (!is_open_) {
+        return;
+    }
     if (slot_->where() == tier::cache) {
         poll_cache();
     } else {
@@ -91,7 +108,7 @@ void field_watch::update() {
         start_fetch();
     }
     deliver();
-    if (is_open_ && on_loaded_ && (slot_->where() == tier::cache ? !awaits_first_answer_ : is_held())) {
+    if (is_open_ && on_loaded_ && (slot_->where() == tier::cache ? !awaits_first_answer_ : is_held_)) {
         std::exchange(on_loaded_, nullptr)();
     }
 }
@@ -108,37 +125,36 @@ void field_watch::add_commits(std::span<const raft::kv::event> events) {
                 replace(&source, no_expiry);
             }
         } catch (...) {
-            report_failure();
+            context_.report_failure();
         }
+        deliver();
     }
-    deliver();
 }
 
 void field_watch::deliver() {
     open_delta_ = nullptr;
-    queued_bytes_ = 0;
     for (const replication::detail::shared_patch& patch : std::exchange(queue_, {})) {
         try {
             if (is_open_) {
                 callback_(patch);
             }
         } catch (...) {
-            report_failure();
+            context_.report_failure();
         }
     }
 }
 
-void field_watch::report_failure() {
-    list_.changes().defer([failure = std::current_exception()] { std::rethrow_exception(failure); });
-}
-
 // --- Following the cell from node to node.
+
+std::uint64_t field_watch::serving_copy() const {
+    return handle_floor_ != nullptr && cell_->is_here() ? cell_->store()->self().incarnation : 0;
+}
 
 void field_watch::subscribe() {
     const cell_home& home = cell_->home();
     const object_type& type = *slot_->definition().stored;
     const object_store* const store = home.store();
-    const std::uint64_t copy = store != nullptr && home.space() != nullptr ? store->self().incarnation : 0;
+    const std::uint64_t copy = serving_copy();
     if (std::exchange(copy_, copy) != copy) {
         cell_changes_.end();
         cell_patches_.end();
@@ -165,11 +181,11 @@ void field_watch::subscribe() {
 }
 
 void field_watch::start_fetch() {
-    if (cell_ == nullptr || is_fetching_ || cell_->is_here() || (!is_outdated_ && cell_->is_known())) {
+    if (cell_ == nullptr || is_fetching_ || (is_held_ && (cell_->is_here() || !is_outdated_))) {
         return;
     }
     if (context_.tasks == nullptr || context_.loop.now() < next_fetch_) {
-        return list_.wake_at(*this, context_.loop.now() + held_poll);
+        return wake_at(context_.loop.now() + held_poll);
     }
     is_fetching_ = true;
     is_outdated_ = false;
@@ -177,33 +193,51 @@ void field_watch::start_fetch() {
 }
 
 net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
-    net::loop& loop = self->context_.loop;
-    field_cell& cell = *self->cell_;
-    std::string failure;
-    if (self->context_.host.is_loading()) {
-        failure = co_await failure_of(self->context_.host.caught_up());
-    }
-    if (failure.empty()) {
-        // The replica that answers may lag behind the one that has reported the change.
-        const causal_token reported = raw_keyspace::of(*cell.home().space()).watched_token(cell.key());
-        const consistency_level any = consistency_level::local;
-        const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
-        failure = co_await failure_of(or_throw(cell.fetch(any, reported, deadline)));
-    }
+    const std::string failure = co_await failure_of(self->reach_floor());
     if (!failure.empty()) {
         self->is_outdated_ = true;
-        self->next_fetch_ = net::later(loop.now(), std::chrono::milliseconds(250));
+        self->next_fetch_ = net::later(self->context_.loop.now(), std::chrono::milliseconds(250));
     }
     self->is_fetching_ = false;
     self->schedule();
 }
 
-// --- Making patches.
-
-bool field_watch::is_held() const {
-    // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
-    return cell_ == nullptr || cell_->is_known();
+net::task<> field_watch::reach_floor() {
+    if (context_.host.is_loading()) {
+        co_await context_.host.caught_up();
+    }
+    // The replica that answers may lag behind the one that has reported the change.
+    causal_token reported = raw_keyspace::of(*cell_->home().space()).watched_token(cell_->key());
+    field_call call{consistency_level::local, net::later(context_.loop.now(), default_timeout), &reported};
+    try {
+        co_await cell_->until_loaded(call);
+        const read_floor before = floor_;
+        read_floor reached = before;
+        try {
+            if (!cell_->admit(reached)) {
+                co_await cell_->catch_up(&reached, call.deadline);
+            }
+        } catch (const refusal&) {
+            reached = {};
+        }
+        if (reached == read_floor()) {
+            // Only the answers of all replicas prove that the state is lost, and not merely out of reach.
+            call = {consistency_level::all, net::later(context_.loop.now(), default_timeout)};
+            co_await cell_->until_loaded(call);
+            if (!cell_->admit(floor_)) {
+                context_.loop.log(net::log_level::warning, "fields", "field_write_lost",
+                                  "no replica has all that a subscriber has seen of the field " +
+                                      cell_->key() + ": its next event may undo a write",
+                                  {{"field", cell_->key()}});
+            }
+        }
+        floor_ = floor_ == before ? reached : floor_;
+    } catch (const refusal& why) {
+        throw std::system_error(why.error, why.what());
+    }
 }
+
+// --- Making patches.
 
 const local_backend& field_watch::local() const noexcept {
     return static_cast<const local_backend&>(slot_->backend());
@@ -215,8 +249,14 @@ void field_watch::capture() {
             cell_->refresh();
             subscribe();
         }
-        if (!is_held()) {
-            list_.wake_at(*this, context_.loop.now() + held_poll);
+        // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
+        if (handle_floor_ != nullptr) {
+            is_held_ = cell_->is_known() && cell_->admit(floor_);
+            // The handle's next read must not be older than this event.
+            std::ignore = is_held_ && cell_->admit(*handle_floor_);
+        }
+        if (!is_held_) {
+            wake_at(context_.loop.now() + held_poll);
         } else if (maker_.copy_cell != nullptr && cell_ != nullptr && cell_->is_here()) {
             follow_cell();
         } else {
@@ -224,7 +264,7 @@ void field_watch::capture() {
             capture_value();
         }
     } catch (...) {
-        report_failure();
+        context_.report_failure();
     }
 }
 
@@ -241,7 +281,12 @@ void field_watch::follow_cell() {
     cell_patches_ = cell_->home().changes()->follow(
         {.type = &type, .key = slot_->key(), .wants_expiry = true, .snapshot = maker_.copy_cell},
         [this](const replication::detail::shared_patch& patch) {
-            queue_.push_back(patch);
+            // The patches of a copy that loads again may lead below the floor.
+            if (copy_ == serving_copy()) {
+                queue_.push_back(patch);
+            } else {
+                cell_patches_.end();
+            }
             if (copy_ != 0) {
                 return schedule();
             }
@@ -254,7 +299,7 @@ void field_watch::capture_value() {
     std::uint64_t end = no_expiry;
     bool has_expired = false;
     if (source.at.where == tier::local) {
-        list_.wake_at(*this, local().deadline());
+        wake_at(local().deadline());
         end = to_cluster_time(local().deadline());
     } else if (const stored_object* const cell = cell_->object()) {
         end = cell->deadline();
@@ -262,7 +307,7 @@ void field_watch::capture_value() {
         if (!has_expired && end != no_expiry && !cell_->is_here()) {
             const std::chrono::microseconds left(
                 std::min<std::uint64_t>(end - context_.store.wall_time(), 3'600'000'000));
-            list_.wake_at(*this, net::later(context_.loop.now(), left));
+            wake_at(net::later(context_.loop.now(), left));
         }
     }
     if (revision_ != source.at) {
@@ -271,9 +316,10 @@ void field_watch::capture_value() {
     }
 }
 
-void field_watch::clear(bool has_expired) {
+void field_watch::expire() {
+    schedule();
     if (revision_) {
-        replace(nullptr, 0, has_expired);
+        replace(nullptr, 0, true);
         revision_.reset();
     }
 }
@@ -292,16 +338,10 @@ void field_watch::add_local(const void* delta) {
 }
 
 void field_watch::replace(const field_source* source, std::uint64_t end, bool has_expired) {
-    std::unique_ptr<field_delta> value = maker_.copy(*slot_, source, end);
-    if (queued_bytes_ > watch_backlog_bytes_max) {
-        queue_.clear();
-        queued_bytes_ = 0;
-    }
-    object_patch& patch = queue_patch(std::move(value));
+    object_patch& patch = queue_patch(maker_.copy(*slot_, source, end));
     patch.is_replacement = true;
     // Each tier has its own clock. So the patch's time is either after all deadlines, or before all of them.
     patch.first_time = has_expired ? no_expiry : 0;
-    queued_bytes_ += patch_overhead_bytes + (source != nullptr ? source->bytes.size() : 0);
 }
 
 object_patch& field_watch::queue_patch(std::unique_ptr<object_delta> delta) {
@@ -342,7 +382,7 @@ void field_watch::poll_cache() {
     if (now >= confirmed_until_) {
         set_cached(nullptr, net::no_deadline);
     }
-    list_.wake_at(*this, std::min({*next_request_, expiry_, confirmed_until_}));
+    wake_at(std::min({*next_request_, expiry_, confirmed_until_}));
 }
 
 void field_watch::set_cached(const cache_entry* entry, net::monotonic_time expiry) {
@@ -360,7 +400,7 @@ void field_watch::set_cached(const cache_entry* entry, net::monotonic_time expir
         const bool has_expired = now >= std::exchange(expiry_, expiry);
         replace(&source, to_cluster_time(expiry), has_expired);
     } catch (...) {
-        report_failure();
+        context_.report_failure();
     }
 }
 

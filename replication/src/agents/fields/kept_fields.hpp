@@ -2,7 +2,7 @@
 // node_options::memory_max.
 #pragma once
 
-#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/agents/field_slot.hpp>
 
 #include <cstddef>
@@ -17,14 +17,19 @@ class memory_census;
 namespace phoenix::replication::agents::detail {
 
 class kept_fields {
-    using deadline_index = std::multimap<net::monotonic_time, std::string_view>;
-
 public:
-    struct entry {
+    /// The timer is armed for the slot's deadline.
+    struct entry : net::timer {
+        explicit entry(kept_fields& all) noexcept : timer(&expire), owner(all) {}
+
+        ~entry() { owner.loop_.disarm(*this); }
+
+        kept_fields& owner;
         std::unique_ptr<field_slot> slot;
-        std::size_t bytes;
-        deadline_index::iterator deadline;
+        std::size_t bytes = 0;
     };
+
+    explicit kept_fields(net::loop& loop) noexcept : loop_(loop) {}
 
     /// Takes a slot whose last handle has ended. Destroys it unless it has a local value with a deadline.
     void offer(std::unique_ptr<field_slot> slot) noexcept;
@@ -36,21 +41,18 @@ public:
 
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
-    /// Destroys the slots at their deadlines, and reports their memory, until the task is cancelled.
-    [[nodiscard]] net::task<> run(memory_census* census);
+    /// Keeps the census informed of bytes(), until the next call. It may be null.
+    void report_to(memory_census* census) noexcept;
 
 private:
+    static void expire(net::timer& fired) noexcept;
     void set_bytes(std::size_t bytes) noexcept;
 
-    /// The keys in both maps refer to the slots.
+    net::loop& loop_;
+    /// The keys refer to the slots.
     std::map<std::string_view, entry> entries_;
-    deadline_index deadlines_;
     std::size_t bytes_ = 0;
-    /// Null unless run() is active.
     memory_census* census_ = nullptr;
-    /// The time at which run() wakes by itself.
-    net::monotonic_time due_ = net::no_deadline;
-    net::event is_due_;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -2,7 +2,7 @@
 
 #include <phoenix/replication/detail/scope_exit.hpp>
 
-#include "agents/fields/watch_list.hpp"
+#include "agents/fields/field_watch.hpp"
 
 namespace phoenix::replication::agents::detail {
 
@@ -30,7 +30,7 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
 void local_backend::note_change() {
     ++revision_;
     if (slot_.is_watched()) [[unlikely]] {
-        context_.watches.schedule(slot_.key());
+        slot_.schedule_watches();
     }
 }
 
@@ -82,7 +82,9 @@ void local_backend::expire() {
         start_anew();
         ++revision_;
         slot_.clear_local();
-        context_.watches.clear(slot_.key(), true);
+        for (field_watch* const each : slot_.watches()) {
+            each->expire();
+        }
     }
 }
 

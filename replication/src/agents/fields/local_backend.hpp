@@ -13,12 +13,10 @@ public:
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          field_call call) override;
     std::optional<field_source> held() override;
-    bool has_value() override;
-
-    std::optional<field_source> try_read() override { return held(); }
-
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
+
+    [[nodiscard]] bool has_value();
 
     /// A number that grows by one with each update and expiry.
     [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }

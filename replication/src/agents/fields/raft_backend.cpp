@@ -76,33 +76,23 @@ std::optional<field_source> raft_backend::held() {
     return context_.group.is_readable() ? std::optional(committed_value()) : std::nullopt;
 }
 
-bool raft_backend::has_value() {
-    return context_.agreed_copy.find(slot_.key()) != nullptr;
-}
-
 net::task<field_source> raft_backend::read(field_call call) {
-    const net::monotonic_time deadline = call.deadline;
-    if (call.wanted.is_local()) {
-        if (call.token != nullptr) {
-            throw refusal(errc::invalid_options, "a token does not name the commits of a consensus field: "
-                                                 "leave the level out, and the read sees all of them");
-        }
-        const result<> held =
-            co_await context_.group.catch_up(call_options(call.wanted, context_.time_left(deadline)));
-        if (!held) {
-            throw refusal(errc::unavailable, voters_in(context_.group) == 0 ? not_in_group : held.reason);
-        }
-        co_return committed_value();
+    // A token names no commit, so only a linearizable read is sure to see those of its client.
+    if (call.token != nullptr && call.wanted.is_local()) {
+        call.wanted = consistency_level::majority;
     }
-    co_await until_enough_voters(deadline);
-    const result<> fresh = co_await context_.group.catch_up(context_.time_left(deadline));
+    if (call.wanted.which() == consistency_level::kind::majority && !call.wanted.is_durable()) {
+        co_await until_enough_voters(call.deadline);
+    }
+    const call_options options(call.wanted, context_.time_left(call.deadline));
+    const result<> fresh = co_await context_.group.catch_up(options);
     if (!fresh) {
-        throw refusal(fresh.error, fresh.reason);
+        throw refusal(fresh.error, voters_in(context_.group) == 0 ? not_in_group : fresh.reason);
     }
     co_return committed_value();
 }
 
-write_times raft_backend::times() const {
+write_times raft_backend::times() {
     const raft::kv_value* const found = context_.agreed_copy.find(slot_.key());
     return found != nullptr ? decode_agreed(found->text).times : write_times();
 }
@@ -252,8 +242,9 @@ void raft_backend::waiting_update::end(result<raft::operation_id> found) {
 
 net::task<result<raft::operation_id>> raft_backend::submit(step work, field_call call) {
     if (!meets(call.wanted)) {
-        throw refusal(errc::invalid_options, "a commit has a majority of the voters, and is durable only "
-                                             "with a directory: leave the level out");
+        throw_error(errc::invalid_options, slot_.key() +
+                                               ": a commit has a majority of the voters, and is "
+                                               "durable only with a directory: leave the level out");
     }
     co_await until_enough_voters(call.deadline);
     if (context_.tasks == nullptr) {

@@ -50,13 +50,9 @@ public:
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          field_call call) override;
     std::optional<field_source> held() override;
-    bool has_value() override;
-
-    std::optional<field_source> try_read() override { return held(); }
-
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
-    write_times times() const override;
+    write_times times() override;
 
     /// See field_slot::stamp().
     [[nodiscard]] crdt::timestamp stamp();

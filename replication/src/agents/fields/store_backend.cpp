@@ -35,12 +35,8 @@ consistency_level store_backend::promised_level() const noexcept {
 
 bool store_backend::apply(field_operation& change, write_time time, bool is_awaited) {
     cell_.refresh();
-    const consistency_level promised = promised_level();
     object_store& store = *cell_.store();
-    if (promised.is_durable() && !context_.has_disk) {
-        throw refusal(errc::invalid_options, "the tier persistent needs a disk: set node_options::directory");
-    }
-    if (promised.is_durable() && store.is_disk_full()) {
+    if (promised_level().is_durable() && store.is_disk_full()) {
         throw refusal(errc::storage_full,
                       fmt::format("the disk of node {} is full or has failed", store.self().node));
     }
@@ -157,11 +153,6 @@ std::optional<field_source> store_backend::held() {
     return cell_.stored_value();
 }
 
-bool store_backend::has_value() {
-    cell_.refresh();
-    return cell_.has_value();
-}
-
 std::optional<field_source> store_backend::try_read() {
     return cell_.is_here() ? held() : std::nullopt;
 }
@@ -178,8 +169,9 @@ std::vector<node_id> store_backend::replicas() const {
     return cell_.home().replicas();
 }
 
-write_times store_backend::times() const {
-    const stored_object* const object = cell_.object();
+write_times store_backend::times() {
+    cell_.refresh();
+    const stored_object* const object = cell_.stored_value().object;
     return object != nullptr ? field_.cells->times(*object).live() : write_times();
 }
 

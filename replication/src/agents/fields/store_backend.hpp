@@ -20,11 +20,10 @@ public:
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          field_call call) override;
     std::optional<field_source> held() override;
-    bool has_value() override;
     std::optional<field_source> try_read() override;
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
-    write_times times() const override;
+    write_times times() override;
 
 private:
     /// Returns the level at which the policy's durability is met.

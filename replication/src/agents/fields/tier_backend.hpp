@@ -36,11 +36,8 @@ public:
     /// Returns the value that this node holds, without asking other nodes; nothing if read() must be awaited.
     [[nodiscard]] virtual std::optional<field_source> held() = 0;
 
-    /// True if this node holds a value, and the tier is not `cache`.
-    [[nodiscard]] virtual bool has_value() = 0;
-
     /// Returns the result of read() at the level `local`, if that needs no waiting.
-    [[nodiscard]] virtual std::optional<field_source> try_read() = 0;
+    [[nodiscard]] virtual std::optional<field_source> try_read() { return held(); }
 
     /// Returns a value that meets the level.
     [[nodiscard]] virtual net::task<field_source> read(field_call call) = 0;
@@ -48,8 +45,9 @@ public:
     /// See field_base::replicas().
     [[nodiscard]] virtual std::vector<node_id> replicas() const = 0;
 
-    /// Returns the times of the field's writes, as of the last read. Only the shared tiers keep them.
-    [[nodiscard]] virtual write_times times() const { return {}; }
+    /// Returns the times of the field's writes, as of the last read. An empty field has none, and only the
+    /// shared tiers keep them.
+    [[nodiscard]] virtual write_times times() { return {}; }
 
 protected:
     /// Refuses to add data while the memory is full.

@@ -105,12 +105,12 @@ public:
     /// Returns the first `limit` ids that begin with `prefix` and are above `after`, of the agents of a struct that
     /// have a value in any field. Local fields count only on this node, and cached ones only if their owner answers.
     /// If a shard does not meet the level, the failure names all such shards. The default is `majority`. With the level
-    /// `local`, any one copy of the other tiers is used, which may lack confirmed writes. A token is rejected.
+    /// `local`, any one copy of the other tiers is used, which may lack confirmed writes.
     ///
     /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. A prefix
     /// costs as in node::list(). Without one, each page examines all objects, so prefer large pages. The timeout limits
     /// each wait for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
-    /// errc::invalid_options unless `limit` is from 1 to 100,000.
+    /// errc::invalid_options for a token, or unless `limit` is from 1 to 100,000.
     template <class State>
     [[nodiscard]] net::task<result<key_page>>
     list(std::string_view prefix = {}, std::optional<std::string> after = std::nullopt,
@@ -256,7 +256,8 @@ public:
 
     /// Copies the values of all fields in one turn of the loop. First reads each field of the tiers `crdt`, `persistent`
     /// and `consensus`, by default at the level `local`: so these may be outdated. A cached field is empty unless this
-    /// node has a valid copy. Fails like field::read().
+    /// node has a valid copy. With a token, or a level other than `local`, the reads of consensus fields are
+    /// linearizable. Fails like field::read().
     [[nodiscard]] net::task<result<agents::snapshot<State>>> snapshot(call_options options = {}) {
         net::loop& here = co_await net::this_loop();
         const net::monotonic_time deadline = net::later(here.now(), options.timeout);

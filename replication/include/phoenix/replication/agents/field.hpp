@@ -15,8 +15,8 @@
 //
 // Each call completes when the field's tier has kept its promise (docs/guides/agents.md). The level in its
 // call_options asks for more than that. Only a read of a consensus field can ask for less: at the level `local`, it uses
-// this node's copy. The tiers `local` and `cache` reject levels and tokens with errc::invalid_options. So does an update of a
-// consensus field with a level other than `local` or `majority`.
+// this node's copy. An option that the tier cannot honour throws errc::invalid_options. The tiers `local` and `cache`
+// take no levels and no tokens, and `consensus` takes the levels of a raft::kv: `local` and `majority`.
 //
 // Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a field only on its
 // node's thread. Its tasks keep it open, so they may outlive the agent.
@@ -324,7 +324,8 @@ public:
     ///
     /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
     /// faster. On a node that is no replica, the editor records operations for a replica. A change without operations
-    /// uses a read and a conditional write there, so it can be called again, too. It should thus have no other effects.
+    /// uses a read and a conditional write there, so it can be called again, too. So it must not be `mutable`, must
+    /// not move from the variables that it refers to, and should have no other effects.
     /// Its exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
     ///
     /// If `change` leaves a plain value as it was, or makes no delta, nothing is written: the TTL is not renewed, and
@@ -413,6 +414,7 @@ public:
     /// Calls callback(value) or callback(value, change_event) with the value that this node holds, unless the field is
     /// empty, and then after each change and at the end of the TTL. docs/guides/events.md has the details for each
     /// tier. Calls `on_loaded`, if given, once the present value is reported, or the field is known to be empty.
+    /// Events do not go back to an older value when the replica changes, unless all replicas have lost the later one.
     /// The subscription keeps a copy of the value, and keeps the field open: end it before the node is destroyed.
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback, std::function<void()> on_loaded = {}) const {

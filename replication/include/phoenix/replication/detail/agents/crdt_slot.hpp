@@ -182,9 +182,9 @@ private:
             replication::detail::edit_with_clock(
                 this->slot_, state, writer, delta, [&]<class Editor>(Editor editor) {
                     if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {
-                        function_(editor, this->slot_.stamp());
+                        call_repeatable(function_, editor, this->slot_.stamp());
                     } else if constexpr (std::invocable<Function&, Editor&>) {
-                        function_(editor);
+                        call_repeatable(function_, editor);
                     } else {
                         static_assert(
                             std::invocable<Function&, Editor&>,
@@ -197,7 +197,7 @@ private:
                 std::is_invocable_r_v<T, Function&, T&, const crdt::replica_id&>,
                 "update() of a CRDT without an editor expects a function that takes the state and the "
                 "writer, and returns the delta");
-            delta.join(function_(state, writer));
+            delta.join(call_repeatable(function_, state, writer));
         }
     }
 

@@ -17,6 +17,7 @@
 #include <phoenix/replication/result.hpp>
 
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -25,12 +26,14 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::agents::detail {
 
 class field_cell;
 class field_slot;
+class field_watch;
 class tier_backend;
 struct field_context;
 struct read_floor;
@@ -183,6 +186,15 @@ public:
     std::shared_ptr<read_floor> floor;
 };
 
+/// Calls the function of an update. One that consumed its captures would write empty values when it is called again.
+template <class Function, class... Arguments>
+decltype(auto) call_repeatable(Function& function, Arguments&&... arguments) {
+    static_assert(std::invocable<const Function&, Arguments...>,
+                  "update() may call its function more than once: remove `mutable`, and copy the captures "
+                  "instead of moving them");
+    return function(std::forward<Arguments>(arguments)...);
+}
+
 template <class Operation>
 class shrinking_operation final : public Operation {
 public:
@@ -211,8 +223,6 @@ struct field_source {
 
 /// Null unless the field is in a keyspace. Each handle has its own: see field_cell::admit().
 using shared_floor = std::shared_ptr<read_floor>;
-
-enum class removal_scope : std::uint8_t { field, agent };
 
 class field_slot {
 public:
@@ -254,9 +264,11 @@ public:
     [[nodiscard]] net::task<result<raft::operation_id>> update(std::unique_ptr<field_operation> change,
                                                                call_options options);
 
-    /// See field_base::remove() and agent::remove().
-    [[nodiscard]] net::task<result<raft::operation_id>> remove(removal_scope scope,
-                                                               const call_options& options);
+    /// See field_base::remove().
+    [[nodiscard]] net::task<result<raft::operation_id>> remove(const call_options& options);
+
+    /// Throws errc::invalid_options if no call of the field can honour these options.
+    void check_options(const call_options& options) const;
 
     /// Returns the refusal of remove() for the field's type and tier, if there is one.
     [[nodiscard]] result<> check_removable() const;
@@ -288,9 +300,6 @@ public:
     /// `local` must be awaited first.
     [[nodiscard]] std::optional<field_source> held(read_floor* floor = nullptr);
 
-    /// True if this node holds a value of the field. Ignores the cache.
-    [[nodiscard]] bool has_value();
-
     /// True in the tiers whose values converge on all replicas: not in `local` and `cache`.
     [[nodiscard]] bool is_shared() const noexcept { return where() != tier::local && where() != tier::cache; }
 
@@ -309,9 +318,13 @@ public:
 
     // --- Subscribers (field_watch.hpp).
 
-    [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
+    [[nodiscard]] bool is_watched() const noexcept { return !watches_.empty(); }
 
-    void set_watched(bool is_watched) noexcept { is_watched_ = is_watched; }
+    /// Each watch adds and removes itself.
+    [[nodiscard]] std::vector<field_watch*>& watches() noexcept { return watches_; }
+
+    /// Makes the watches look at the field again.
+    void schedule_watches();
 
     /// Passes on the delta of an update in the tier `local`. It has the field's type.
     void report_local(const void* delta);
@@ -345,14 +358,13 @@ private:
     /// True while updates must wait for the node to load. Only then does it know the field's cell, and its disputes.
     [[nodiscard]] bool must_load() const noexcept;
     void check_declaration() const;
-    void check_options(const call_options& options) const;
 
     field_context& context_;
     const field_definition& field_;
     const std::string key_;
     const std::unique_ptr<tier_backend> backend_;
     field_cell* const cell_;
-    bool is_watched_ = false;
+    std::vector<field_watch*> watches_;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -4,7 +4,8 @@
 //   function(make_recorder<set<std::string>>(recorded));     // edit.parts has the operations
 //
 // A recorder has all functions of the type's editor, since a generic lambda is compiled for both. A function that has
-// no operation, because it looks at the state, sets `needs_state`.
+// no operation, because it looks at the state, sets `needs_state`. The update's function is then called again, so a
+// recorder takes its arguments by reference: it must not consume a value that the function moves into it.
 #pragma once
 
 #include <phoenix/crdt/append_log.hpp>
@@ -141,8 +142,8 @@ struct recorder<crdt::append_log<Entry>, Store> : any_recorder<Store> {
     using any_recorder<Store>::any_recorder;
     using operations = typename crdt::append_log<Entry>::operations;
 
-    void append(Entry entry) {
-        this->apply(typename operations::append{std::move(entry), this->shared_.edit.stamp});
+    void append(const Entry& entry) {
+        this->apply(typename operations::append{entry, this->shared_.edit.stamp});
     }
 
     void trim(std::size_t kept) { this->apply(typename operations::trim{kept}); }
@@ -155,7 +156,7 @@ struct recorder<value<Value>, Store> : any_recorder<Store> {
     using any_recorder<Store>::any_recorder;
     using operations = typename value<Value>::operations;
 
-    void set(Value next) { this->apply(typename operations::set{std::move(next), this->shared_.edit.stamp}); }
+    void set(const Value& next) { this->apply(typename operations::set{next, this->shared_.edit.stamp}); }
 
     template <class Edit>
     void update(Edit&& /*edit*/) {
@@ -171,11 +172,10 @@ struct recorder<map<Key, Value>, Store> : any_recorder<Store> {
     using operations = typename map<Key, Value>::operations;
     using child = typename replication::detail::mapped<Value>::store;
 
-    void put(crdt::detail::sought<Key> key, [[maybe_unused]] Value next) {
+    void put(crdt::detail::sought<Key> key, [[maybe_unused]] const Value& next) {
         if constexpr (!replication::detail::nestable<Value>) {
             using assignment = typename child::operations::set;
-            this->apply(
-                typename operations::update{Key(key), assignment{std::move(next), this->shared_.edit.stamp}});
+            this->apply(typename operations::update{Key(key), assignment{next, this->shared_.edit.stamp}});
         }
     }
 

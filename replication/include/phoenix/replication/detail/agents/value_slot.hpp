@@ -207,7 +207,7 @@ public:
             }
             if (local && !slot_.definition().declared.ttl()) {
                 // Nothing depends on whether this changes the value.
-                function_(*local);
+                call_repeatable(function_, *local);
                 return;
             }
             const bool was_empty = !local;
@@ -236,7 +236,7 @@ public:
         /// Compares the known members only, since the stored bytes may come from another release.
         void call(T& value) {
             const encoded_value before(to_bytes(value, slot_.buffer()));
-            run_then([&] { function_(value); },
+            run_then([&] { call_repeatable(function_, value); },
                      [&] { is_modification = to_bytes(value, slot_.buffer()) != before; });
         }
 
