@@ -267,6 +267,16 @@ BOOST_AUTO_TEST_CASE(a_write_compares_only_a_few_of_the_stored_ones) {
     BOOST_TEST(most <= 70U);
 }
 
+BOOST_AUTO_TEST_CASE(a_state_that_is_decoded_for_each_write_stays_bounded) {
+    constexpr int keys = 40;
+    resettable<highest_by_key> state;
+    for (int time = 1; time <= 6 * keys; ++time) {
+        state = decode<resettable<highest_by_key>>(encode(state));
+        offer(state, alice, highest_by_key::of(time % keys, time), time);
+    }
+    BOOST_TEST(writes_in(state) <= 2U * keys);
+}
+
 BOOST_AUTO_TEST_CASE(a_pass_drops_nothing_in_favour_of_writes_that_were_removed_meanwhile) {
     // Carol's removal has seen only Alice's writes. It arrives at each possible moment of Alice's passes.
     for (int count = 1; count <= 60; ++count) {

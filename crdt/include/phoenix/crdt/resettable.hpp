@@ -207,6 +207,8 @@ public:
     [[nodiscard]] static resettable_store read(byte_reader& in, const causal_context& context) {
         resettable_store made = base::read(in, context);
         made.rebuild();
+        // A large store encodes its objects between any two writes, so a pass that takes several would never end.
+        made.interrupted_passes_ = interrupted_passes_max;
         return made;
     }
 
@@ -329,8 +331,9 @@ private:
     std::size_t bytes_after_pass_ = 0;
     /// Has at most one element. Unlike an optional, it takes little room while no pass is under way.
     std::vector<pass> pass_;
-    /// Since the last pass that has ended.
+    /// Since the last pass that has ended. Each one, up to the maximum, doubles the steps of the next pass.
     std::size_t interrupted_passes_ = 0;
+    static constexpr std::size_t interrupted_passes_max = 12;
 };
 
 template <delta_crdt Lattice>
@@ -428,7 +431,7 @@ private:
         constexpr std::size_t bytes_compared = 512UL * 1024;
         std::size_t steps = std::max<std::size_t>(bytes_compared / mine_.bytes_, 16);
         // Without this, the removals of other replicas could keep a slow writer from ever ending a pass.
-        steps <<= std::min<std::size_t>(mine_.interrupted_passes_, 12);
+        steps <<= std::min(mine_.interrupted_passes_, interrupted_passes_max);
         for (; steps > 0 && !current.unexamined.empty(); --steps, current.unexamined.pop_back()) {
             const std::string& key = current.unexamined.back();
             bool is_own = false;
