@@ -77,6 +77,8 @@ int main(int count, char** arguments) {
          {"restarts",
           "nodes restart, and use every kind of state at once: no answer is behind their own disks",
           &run_restarts},
+         {"verdict", "all kinds of faults and of state: the verdict and may-stop agree with what clients see",
+          &run_verdict},
          {"streams", "echo servers, and clients that check the answers", &run_streams},
          {"files", "a log that must keep all acknowledged records, on disks that fail", &run_files},
          {"steady",

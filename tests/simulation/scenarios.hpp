@@ -33,6 +33,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_releases(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_all_features(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_restarts(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_verdict(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_steady(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_streams(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_files(const net::sim::run_options& options);

@@ -5,6 +5,8 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/health.hpp>
 
 #include "daemon/command_line.hpp"
 #include "daemon/flag_parser.hpp"
@@ -53,7 +55,8 @@ public:
 
     /// Like flag_set::parse().
     [[nodiscard]] bool parse(int argc, char** argv);
-    void run();
+    /// Returns the exit status.
+    [[nodiscard]] int run();
 
     /// Needs no loop.
     void announce(net::log_level level, std::string_view event, std::string_view message) const;
@@ -70,6 +73,7 @@ private:
     const std::function<net::task<>(node&)>& work_;
     std::string metrics_text_;
     std::optional<net::endpoint> metrics_;
+    result<> stopped_;
     bool logs_json_ = false;
     std::chrono::microseconds busy_poll_ =
         std::chrono::duration_cast<std::chrono::microseconds>(options_.loop.busy_poll);
@@ -151,7 +155,7 @@ void daemon_run::configure() {
     }
 }
 
-void daemon_run::run() {
+int daemon_run::run() {
     report_crashes(options_.name + ' ' + options_.version, options_.node.id);
     // The program must not end if it logs to a closed pipe.
     (void)std::signal(SIGPIPE, SIG_IGN);
@@ -169,6 +173,11 @@ void daemon_run::run() {
     here.spawn(log_tasks_on_signal(&here));
     // The loop pins this thread only once it runs.
     here.run(net::when_any(net::until_signal(), host_node(here, net::cpu_set::of_this_thread())));
+    if (!stopped_) {
+        announce(net::log_level::error, "writes_lost", stopped_.reason);
+        return 3;
+    }
+    return 0;
 }
 
 net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
@@ -207,6 +216,8 @@ net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
     }
     // A start that fails must log only its reason.
     announce_notices();
+    // A signal cancels this task, so it gets no further than the next co_await.
+    const scope_exit at_end([&] { stopped_ = stop_result(*hosted); });
     co_await net::with_scope(&run_tasks, this, &context);
 }
 
@@ -239,7 +250,7 @@ int run_daemon(int argc, char** argv, daemon_options options, const std::functio
     try {
         if (program.parse(argc, argv)) {
             status_of_failure = 1;
-            program.run();
+            return program.run();
         }
         return 0;
     } catch (const std::exception& e) {

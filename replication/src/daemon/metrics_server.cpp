@@ -164,6 +164,11 @@ private:
             }
             request.append(reinterpret_cast<const char*>(data.data()), data.size());
         }
+        // Load balancers probe with HEAD, which gets the reply to GET without its body.
+        const bool is_head = request.starts_with("HEAD ");
+        if (is_head) {
+            request.replace(0, 4, "GET");
+        }
         std::string reply;
         if (is_http_get(request, "/metrics")) {
             const std::string text = co_await scrape();
@@ -185,7 +190,10 @@ private:
             reply = co_await probe(&readiness_, "ready");
         } else {
             reply = http_reply(request.starts_with("GET ") ? "404 Not Found" : "405 Method Not Allowed",
-                               "Allow: GET\r\n", "");
+                               "Allow: GET, HEAD\r\n", "");
+        }
+        if (is_head) {
+            reply.resize(reply.find("\r\n\r\n") + 4);
         }
         co_await client.write(reply);
         co_await client.flush();

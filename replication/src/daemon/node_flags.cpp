@@ -10,10 +10,14 @@
 
 #include <fmt/format.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <optional>
 #include <stdexcept>
 #include <string_view>
+#include <system_error>
+
+#include <unistd.h>
 
 namespace phoenix::replication {
 
@@ -318,6 +322,19 @@ void node_flags::apply_files() {
     if (std::error_code ignored; std::filesystem::exists(options_.directory, ignored) &&
                                  !std::filesystem::is_directory(options_.directory, ignored)) {
         throw std::invalid_argument("--data: expected a directory, found a file at " + options_.directory);
+    }
+    // A relative path refers to the working directory of the service, which need not be that of the check.
+    if (flags_.is_given("--check-config") && options_.directory.starts_with('/')) {
+        std::filesystem::path existing = options_.directory;
+        for (std::error_code ignored;
+             !std::filesystem::exists(existing, ignored) && existing.has_relative_path();) {
+            existing = existing.parent_path();
+        }
+        if (::access((existing / "").c_str(), W_OK | X_OK) != 0) {
+            throw std::invalid_argument(
+                fmt::format("--data: expected a directory that this user can write to, found {}: {}",
+                            existing.string(), std::generic_category().message(errno)));
+        }
     }
     if (flags_.is_given("--record") && options_.recording.path.empty()) {
         throw std::invalid_argument("--record: expected the path of a file, found an empty text");

@@ -318,6 +318,7 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
     PHOENIX_ASSERT(is<no_copy>(), "a node has one copy of a shard, also on its disk", number_, life_.index());
     life_ = filling{};
     incarnation_ = placed->data.self().incarnation;
+    placed->data.set_cache(space_.options.is_cache);
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
     quorum_.emplace(space_, number_, *copy_, peers_, replicas_);

@@ -2,6 +2,7 @@
 
 #include <phoenix/crdt/encoded.hpp>
 #include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/health.hpp>
 
@@ -33,8 +34,11 @@ constexpr std::size_t groups_per_health_page = 128;
 constexpr std::size_t shards_per_health_page = 512;
 constexpr std::size_t health_text_bytes_max = 512;
 
-/// A follower counts as behind beyond this number of entries. Under load, each follower lacks a few batches.
-constexpr std::uint64_t healthy_entries_behind_max = 4096;
+/// Shorter waits for a disk are part of normal work.
+constexpr std::chrono::seconds healthy_unsynced_age_max{2};
+
+/// The tests take half of the caller's time, within this limit.
+constexpr std::chrono::seconds health_test_max{5};
 
 /// The time that a node has for stopping once request_stop() has agreed.
 constexpr std::chrono::seconds stop_claim_lifetime{30};
@@ -45,6 +49,7 @@ struct health_query {
 
     /// The nodes through which the receiver passes the query on. The last one answers; without any, the receiver does.
     std::vector<node_id> route = {};
+    /// Page 1 has the first groups and shards. Its reply waits for the tests.
     std::uint32_t page = 0;
     /// Only from a node to itself: identifies a call of request_stop(), whose claim ends after `claim_lifetime`.
     std::uint64_t claim = 0;
@@ -65,15 +70,70 @@ struct health_query {
 
 // --- Answering.
 
-[[nodiscard]] disk_health disk_health_of(const std::optional<durability_status>& disk) noexcept {
-    return !disk                    ? disk_health::none
-           : !disk->accepts_changes ? disk_health::full
-           : disk->is_damaged       ? disk_health::damaged
-           : disk->is_behind        ? disk_health::behind
-                                    : disk_health::ok;
+/// Makes the checks of a write to any type in this shard. Reports their error, and returns true if there is one.
+[[gnu::cold]] bool report_refusal(shard& data, health_report& report) {
+    object_store& objects = data.objects();
+    try {
+        objects.check_memory();
+        for (const auto& type : objects.types().all()) {
+            objects.check_change(*type, {});
+        }
+        return false;
+    } catch (const std::system_error& e) {
+        if (e.code() == errc::stopping) {
+            return false; // a node that stops or leaves, or a copy that moves, sends its clients elsewhere
+        }
+        constexpr std::string_view action = "changing an object: ";
+        std::string_view text = e.what();
+        text.remove_prefix(text.starts_with(action) ? action.size() : 0);
+        text = text.substr(0, std::min(text.rfind(": " + e.code().message()), health_text_bytes_max));
+        // A new type is refused during each rolling upgrade that brings one, and programs wait for that.
+        report.problems.push_back(
+            {e.code() == errc::unsupported_type ? health_level::degraded : health_level::down,
+             e.code() == errc::storage_full  ? health_area::disks
+             : e.code() == errc::memory_full ? health_area::memory
+                                             : health_area::members,
+             fmt::format("refuses writes: {}", text)});
+        return true;
+    }
 }
 
-[[nodiscard]] group_report group_report_of(const raft::group_status& status) {
+/// Waits until no write that the node has now would be lost with its process (shard::would_lose). Returns false if the
+/// deadline comes first. Later writes are left to the handover, so steady traffic does not prevent a yes.
+[[gnu::cold]] [[nodiscard]] net::task<bool>
+until_delivered(node_impl* core, std::function<bool(node_id)> stays, net::monotonic_time deadline) {
+    std::map<shard_id, batch_vector> owed;
+    for (bool is_first = true; !core->is_transient(); is_first = false) {
+        bool is_at_risk = false;
+        const auto look_at = [&](shard& data) {
+            batch_vector& batches = owed[data.id()];
+            if (is_first) {
+                batches = data.writes_so_far();
+            }
+            if (!data.would_lose(batches, stays)) {
+                batches = {};
+                return;
+            }
+            is_at_risk = true;
+            // The peers have had their chance, which usually saves this sync.
+            if (!is_first && data.has_disk()) {
+                data.disk()->sync();
+            }
+        };
+        look_at(core->data());
+        core->for_each_copy(look_at);
+        if (!is_at_risk || core->loop().now() >= deadline) {
+            co_return !is_at_risk;
+        }
+        // Copies come and go, so there is no one event to wait for.
+        co_await net::sleep_until(
+            std::min(deadline, net::later(core->loop().now(), std::chrono::milliseconds(20))));
+    }
+    co_return true;
+}
+
+[[nodiscard]] group_report group_report_of(const raft::tested_group& group, bool has_damaged_files) {
+    const raft::group_status& status = group.status;
     const auto nodes_of = [](const std::vector<raft::member>& members) {
         std::set<node_id> found;
         for (const raft::member& each : members) {
@@ -81,28 +141,23 @@ struct health_query {
         }
         return std::vector<node_id>(found.begin(), found.end());
     };
-    group_report report{
-        .name = status.name,
-        .leader = status.leader.node,
-        .term = status.term.value,
-        .last_entry = status.last.value,
-        .voters = nodes_of(status.members.voters),
-        .old_voters = nodes_of(status.members.old_voters),
-        .can_vote = status.is_running && status.members.is_voter(status.self),
-        // The exception of a state machine may quote keys or values, which the status page must not show.
-        .failure = status.failure.empty() ? "" : "its log has the reason",
-        .alarm = status.alarm.substr(0, health_text_bytes_max),
-        // The other members follow the member list without being learners.
-        .is_outside =
-            status.is_running && !status.members.has(status.self) && status.name != list_keeper::group_name};
-    for (const raft::group_status::follower& each : status.followers) {
-        if (each.state == raft::replication_state::restoring ||
-            each.state == raft::replication_state::unreliable ||
-            each.matched.value + healthy_entries_behind_max < status.committed.value) {
-            report.behind.push_back(each.id.node);
-        }
+    group_report report{.name = status.name,
+                        .leader = status.leader.node,
+                        .term = status.term.value,
+                        .last_entry = status.last.value,
+                        .voters = nodes_of(status.members.voters),
+                        .old_voters = nodes_of(status.members.old_voters),
+                        .can_vote = status.is_running && status.members.is_voter(status.self),
+                        .obstacle = group.last_test.substr(0, health_text_bytes_max),
+                        .fails_requests = group.has_failed_requests || !status.failure.empty(),
+                        .alarm = status.alarm.substr(0, health_text_bytes_max),
+                        .may_hide_data = has_damaged_files || !status.is_running};
+    if (has_damaged_files && status.is_running && report.voters.empty()) {
+        report.obstacle = "its data was damaged, and is in the files raft/damaged-*";
+    } else if (status.name == list_keeper::group_name && status.is_running &&
+               !status.members.has(status.self)) {
+        report.obstacle.clear(); // the other members follow the member list without being learners
     }
-    std::ranges::sort(report.behind);
     return report;
 }
 
@@ -178,9 +233,27 @@ private:
             claims_[query.claim] = net::later(now, query.claim_lifetime);
         }
         std::erase_if(claims_, [now](const auto& each) { return each.second <= now; });
-        health_report report = query.page == 0 ? describe_node() : health_report();
-        add_page(query.page, report);
-        calls_->reply(call.id, codec::rpc_value{crdt::encode(report)});
+        if (query.page == 1) {
+            const net::nanoseconds time = std::min<net::nanoseconds>(call.timeout / 2, health_test_max);
+            calls_->spawn(call, test_and_reply(call.id, net::later(now, time)));
+            return;
+        }
+        reply(call.id, query.page == 0 ? describe_node() : page_of(query.page - 1));
+    }
+
+    void reply(call_id call, const health_report& report) {
+        calls_->reply(call, codec::rpc_value{crdt::encode(report)});
+    }
+
+    [[gnu::cold]] [[nodiscard]] net::task<> test_and_reply(call_id call, net::monotonic_time deadline) {
+        const std::function<bool(node_id)> any_peer = [](node_id) {
+            return true;
+        };
+        const auto tested = co_await net::when_all(until_delivered(&core_, any_peer, deadline),
+                                                   services_.groups().test_groups(deadline));
+        health_report report = page_of(0);
+        report.has_undelivered_writes = !std::get<0>(tested);
+        reply(call, report);
     }
 
     [[nodiscard]] net::task<> relay(call_id call, health_query query, net::monotonic_time deadline) {
@@ -196,23 +269,68 @@ private:
             .address = status.listens.empty() ? std::string() : status.listens.front().to_string(),
             .zone = services_.options().zone,
             .phase = status.phase,
-            .loading_obstacle = status.loading_obstacle.substr(0, health_text_bytes_max),
-            .is_fenced = status.is_fenced || core_.is_banned(),
             .claims_stop = !claims_.empty(),
             .memory_used = census.memory_max() != 0 ? census.used_bytes() : status.memory.objects_used,
             .memory_max = census.memory_max(),
-            .disk = disk_health_of(status.durability),
             .list_number = core_.others().members().number(),
-            .knows_members = core_.others().knows_members(),
             .members = list_members(),
-            .needs_disk = std::ranges::any_of(core_.data().objects().types().all(), [](const auto& type) {
-                return type->kept() != durability::memory;
-            })};
+            .has_more = true};
+        report_writes(report);
+        report_phase(status, report);
+        report_disk(status, report);
         for (member_report& each : report.members) {
             report_connection(status, each);
         }
         report_links(status, report);
         return report;
+    }
+
+    void report_writes(health_report& report) const {
+        // A program that has a gauge applies the limit by itself (unstable::set_memory_gauge).
+        if (core_.data().census().has_gauge() && report.memory_max != 0 &&
+            report.memory_used > report.memory_max) {
+            report.problems.push_back({health_level::down, health_area::memory,
+                                       fmt::format("refuses writes: its memory is full ({} of {} bytes)",
+                                                   report.memory_used, report.memory_max)});
+        }
+        bool refuses = report_refusal(core_.data(), report);
+        core_.for_each_copy(
+            [&](shard& copy) { refuses = refuses || (!copy.is_loading() && report_refusal(copy, report)); });
+    }
+
+    void report_phase(const node_status& status, health_report& report) const {
+        const std::string obstacle = status.loading_obstacle.substr(0, health_text_bytes_max);
+        if (status.phase == node_phase::stopping) {
+            report.problems.push_back({.text = "is stopping"});
+        } else if (status.phase == node_phase::loading) {
+            report.problems.push_back({.text = obstacle.empty() ? "is loading" : "is loading: " + obstacle});
+        } else if (!core_.others().knows_members()) {
+            report.problems.push_back({.text = "does not know the members yet"});
+        }
+    }
+
+    void report_disk(const node_status& status, health_report& report) const {
+        const net::nanoseconds age =
+            std::max(services_.groups().unsynced_age(),
+                     core_.disk() != nullptr ? core_.disk()->unsynced_age() : net::nanoseconds(0));
+        problem_report found{.area = health_area::disks};
+        if (status.durability && !status.durability->accepts_changes) {
+            report.disk = disk_health::full;
+            found.text = "cannot save its data: its disk is full, or has failed";
+        } else if (age > healthy_unsynced_age_max) {
+            report.disk = disk_health::behind;
+            found.level = age > default_timeout ? health_level::down : health_level::degraded;
+            found.text =
+                fmt::format("has been waiting for its disk for {} s: it hangs, is full, or is too slow",
+                            age / std::chrono::seconds(1));
+        } else if (status.durability && status.durability->is_damaged) {
+            report.disk = disk_health::damaged;
+            found.text = "has damaged data on its disk";
+        } else {
+            report.disk = status.durability ? disk_health::ok : disk_health::none;
+            return;
+        }
+        report.problems.push_back(std::move(found));
     }
 
     [[nodiscard]] std::vector<member_report> list_members() const {
@@ -233,10 +351,12 @@ private:
     }
 
     /// Groups and keyspaces are never closed. So if one is opened between two pages, entries repeat, but none is lost.
-    void add_page(std::size_t page, health_report& report) const {
-        for (const raft::group_status& each :
-             services_.groups().statuses(page * groups_per_health_page, groups_per_health_page)) {
-            report.groups.push_back(group_report_of(each));
+    [[gnu::cold]] [[nodiscard]] health_report page_of(std::size_t page) const {
+        health_report report;
+        const raft::raft_service& groups = services_.groups();
+        for (const raft::tested_group& each :
+             groups.tested_groups(page * groups_per_health_page, groups_per_health_page)) {
+            report.groups.push_back(group_report_of(each, groups.has_damaged_files()));
         }
         std::size_t shards = 0;
         const auto add_shard = [&](const keyspace_options& space, std::uint32_t number, shard_status status) {
@@ -249,6 +369,7 @@ private:
             services_.visit_shards(page * shards_per_health_page, shards_per_health_page, add_shard);
         }
         report.has_more = report.groups.size() == groups_per_health_page || shards == shards_per_health_page;
+        return report;
     }
 
     node_impl& core_;
@@ -278,42 +399,39 @@ public:
 
 private:
     /// Each branch proceeds by itself, so that a frozen node does not use up the time of the nodes behind others.
-    [[nodiscard]] net::task<bool> visit(health_query query) {
-        const node_id node = query.route.back();
-        std::optional<health_report> report = co_await fetch(query);
+    [[nodiscard]] net::task<> visit(health_query query) {
+        const result<codec::rpc_value> reply = co_await send_health_query(calls_, query, deadline_);
+        std::optional<health_report> report = decode_page(reply);
         if (!report) {
-            co_return false;
+            co_return;
         }
-        std::vector<net::task<bool>> visits;
+        std::vector<net::task<>> visits;
         for (const link_report& each : report->links) {
             if (visited_.insert(each.peer).second) {
-                health_query next{node == self_ ? std::vector<node_id>() : query.route};
+                health_query next{query.route.back() == self_ ? std::vector<node_id>() : query.route};
                 next.route.push_back(each.peer);
                 visits.push_back(visit(std::move(next)));
             }
         }
-        reports_.emplace(node, *std::move(report));
+        visits.push_back(complete(std::move(query), *std::move(report)));
         co_await net::when_all(std::move(visits));
-        co_return true;
     }
 
-    [[nodiscard]] net::task<std::optional<health_report>> fetch(health_query query) {
-        std::optional<health_report> whole;
-        for (bool has_more = true; has_more; ++query.page) {
+    /// Fetches the other pages. Only a whole report counts.
+    [[nodiscard]] net::task<> complete(health_query query, health_report report) {
+        while (report.has_more) {
+            ++query.page;
             const result<codec::rpc_value> reply = co_await send_health_query(calls_, query, deadline_);
             std::optional<health_report> page = decode_page(reply);
             if (!page) {
-                co_return std::nullopt;
+                co_return;
             }
-            has_more = page->has_more;
-            if (whole) {
-                std::ranges::move(page->groups, std::back_inserter(whole->groups));
-                std::ranges::move(page->keyspaces, std::back_inserter(whole->keyspaces));
-            } else {
-                whole = std::move(page);
-            }
+            report.has_more = page->has_more;
+            report.has_undelivered_writes = report.has_undelivered_writes || page->has_undelivered_writes;
+            std::ranges::move(page->groups, std::back_inserter(report.groups));
+            std::ranges::move(page->keyspaces, std::back_inserter(report.keyspaces));
         }
-        co_return whole;
+        reports_.emplace(query.route.back(), std::move(report));
     }
 
     [[nodiscard]] static std::optional<health_report> decode_page(const result<codec::rpc_value>& reply) {
@@ -340,8 +458,9 @@ private:
     if (reports.contains(self)) {
         return judge_health(self, reports);
     }
-    const std::string text = fmt::format("node {} cannot ask the members: it is {}", self,
-                                         asked.is_loading() ? "starting" : "stopping, or overloaded");
+    const std::string text =
+        fmt::format("node {} cannot ask the members: it is {}", self,
+                    asked.is_loading() ? "starting, and still reads its disk" : "stopping, or overloaded");
     return {.cluster = asked.admin().options().cluster,
             .asked = self,
             .level = health_level::down,
@@ -361,23 +480,33 @@ private:
     // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
     // No id wins a tie, since the loser may have read the winner's report before that had the claim.
     net::loop& loop = node_access::impl(asked).loop();
-    health_query own{.claim_lifetime = timeout + stop_claim_lifetime};
+    health_query own{.claim_lifetime = timeout + timeout / 2 + stop_claim_lifetime};
     loop.random_bytes(std::as_writable_bytes(std::span(&own.claim, 1)));
     own.claim |= 1U;
     health_survey survey(asked, timeout);
     const health_reports reports = co_await survey.run(own);
     const cluster_health health = judge_or_admit(asked, reports);
     const auto member = std::ranges::find(health.members, health.asked, &cluster_health::member::id);
-    if (member == health.members.end() || member->may_stop()) {
+    std::string obstacle = member != health.members.end() ? member->stop_obstacle : std::string();
+    if (obstacle.empty() && reports.contains(health.asked)) {
+        // The report of this node has counted on all its peers, but some may be gone, or about to stop.
+        const std::function<bool(node_id)> stays = [&reports](node_id peer) {
+            return reports.contains(peer) && !reports.at(peer).claims_stop;
+        };
+        const net::monotonic_time due = net::later(loop.now(), timeout / 2);
+        const bool is_delivered = co_await until_delivered(&node_access::impl(asked), stays, due);
+        obstacle = is_delivered ? "" : undelivered_obstacle;
+    }
+    if (obstacle.empty()) {
         co_return result<>();
     }
     own.route = {health.asked};
     own.claim_lifetime = net::nanoseconds(0);
-    const net::monotonic_time deadline = net::later(loop.now(), timeout);
+    const net::monotonic_time deadline = net::later(loop.now(), timeout / 2);
     // If this fails, the claim expires by itself.
     [[maybe_unused]] const auto withdrawn =
         co_await send_health_query(asked.rpc().service().get(), own, deadline);
-    co_return result<>::rejected(errc::unavailable, member->stop_obstacle);
+    co_return result<>::rejected(errc::unavailable, obstacle);
 }
 
 } // namespace
@@ -396,6 +525,18 @@ net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
 
 net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
     return detail::claim_and_judge(asked, timeout);
+}
+
+result<> stop_result(node& stopped) {
+    if (!detail::node_access::impl(stopped).has_lost_writes()) {
+        return {};
+    }
+    return result<>::unconfirmed(
+        errc::not_durable,
+        fmt::format(
+            "node {} has stopped with writes that are neither on its disk nor known to be at a peer, so they "
+            "may be lost. Ask request_stop() or phoenix-admin may-stop before a stop",
+            stopped.self().node));
 }
 
 } // namespace phoenix::replication

@@ -105,7 +105,13 @@ private:
         return found != reports_.end() && found->second.phase != node_phase::stopping;
     }
 
-    [[nodiscard]] bool can_write(node_id node) const { return reports_.at(node).disk != disk_health::full; }
+    [[nodiscard]] bool is_open(node_id node) const {
+        return is_alive(node) && reports_.at(node).phase == node_phase::open;
+    }
+
+    [[nodiscard]] bool can_write(node_id node) const {
+        return reports_.at(node).disk != disk_health::full && reports_.at(node).disk != disk_health::behind;
+    }
 
     // --- The result.
 
@@ -289,55 +295,28 @@ private:
     }
 
     void judge_node(node_id node, const health_report& report) {
-        const auto add_own = [&](health_level level, health_area area, const std::string& text) {
-            add(level, area, node, fmt::format("node {} {}", node, text));
-        };
-        if (report.is_fenced) {
-            add_own(down, health_area::members,
-                    "refuses writes: a later process has its id, or it was removed for good");
-        } else if (!has(ids_, node)) {
-            add_own(degraded, health_area::members, "is not a member: it has left, or has not joined yet");
-        } else if (report.phase == node_phase::stopping) {
-            add_own(degraded, health_area::members, "is stopping");
-        } else if (report.phase == node_phase::loading) {
-            add_own(degraded, health_area::members,
-                    "is loading" + (report.loading_obstacle.empty() ? "" : ": " + report.loading_obstacle));
-        } else if (!report.knows_members) {
-            add_own(degraded, health_area::members, "does not know the members yet");
+        if (!has(ids_, node)) {
+            add(degraded, health_area::members, node,
+                fmt::format("node {} is not a member: it has left, or has not joined yet", node));
         }
-        if (report.disk == disk_health::full && !report.needs_disk) {
-            add_own(degraded, health_area::disks, "cannot save its data: its disk is full, or has failed");
-        } else if (report.disk == disk_health::full) {
-            add_own(down, health_area::disks, "refuses writes: its disk is full, or has failed");
-        } else if (report.disk == disk_health::damaged) {
-            add_own(degraded, health_area::disks, "has damaged data on its disk");
-        } else if (report.disk == disk_health::behind) {
-            add_own(degraded, health_area::disks, "gets changes faster than its disk writes them");
+        for (const problem_report& each : report.problems) {
+            add(each.level, each.area, node, fmt::format("node {} {}", node, each.text));
         }
-        if (report.memory_max != 0 && report.memory_used > report.memory_max) {
-            add_own(down, health_area::memory,
-                    fmt::format("refuses writes: its memory is full ({} of {} bytes)", report.memory_used,
-                                report.memory_max));
-        } else if (report.memory_max != 0 && report.memory_used > report.memory_max / 20 * 19) {
-            // A node that refuses writes under load falls just below its limit whenever its buffers are empty.
-            add_own(degraded, health_area::memory,
-                    fmt::format("may refuse writes: its memory is almost full ({} of {} bytes)",
-                                report.memory_used, report.memory_max));
+        if (report.has_undelivered_writes) {
+            forbid_stop(node, undelivered_obstacle);
         }
     }
 
     void judge_majority() {
-        const auto is_open = [&](node_id node) {
-            return is_alive(node) && reports_.at(node).phase == node_phase::open;
-        };
         quorum electors{keep_if(ids_, [&](node_id node) { return known_.at(node).is_elector; })};
-        electors.alive = electors.fit = keep_if(electors.all, is_open);
+        electors.alive = keep_if(electors.all, [&](node_id node) { return is_open(node); });
+        electors.fit = keep_if(electors.alive, [&](node_id node) { return can_write(node); });
         weigh(electors, "the cluster");
-        const nodes open = keep_if(ids_, is_open);
+        const nodes open = keep_if(ids_, [&](node_id node) { return is_open(node); });
         for (const node_id node : open) {
-            // A copy on disk survives the stop. It is worth waiting for only if another node is there to take over.
+            // A lone node needs its disk for the writes that arrive between the yes and the stop.
             const bool is_needed =
-                reports_.size() > 1 || !silent_.empty() || reports_.at(node).disk == disk_health::none;
+                reports_.size() > 1 || !silent_.empty() || reports_.at(node).disk != disk_health::ok;
             if (ids_.size() > 1 && is_needed && remaining(open, node).empty()) {
                 forbid_stop(node, "no other node that has loaded the data would be left");
             }
@@ -411,84 +390,70 @@ private:
                 groups[each.name][node] = &each;
             }
         }
-        std::map<finding, std::vector<std::string>> found;
+        std::map<finding, std::size_t> counts;
+        std::vector<std::pair<std::string, finding>> firsts;
         for (const auto& [name, seen] : groups) {
             for (const finding& each : judge_group(name, seen)) {
-                found[each].push_back(name);
+                if (counts[each]++ == 0) {
+                    firsts.emplace_back(name, each);
+                }
             }
         }
-        for (const auto& [each, names] : found) {
+        for (const auto& [name, each] : firsts) {
             const auto& [level, node, text] = each;
             add(level, health_area::raft, node,
-                fmt::format("the Raft group {}{} {}", names.front(),
-                            names.size() > 1 ? fmt::format(" (and {} more)", names.size() - 1) : "", text));
+                fmt::format("the Raft group {}{} {}", name,
+                            counts[each] > 1 ? fmt::format(" (and {} more)", counts[each] - 1) : "", text));
         }
     }
 
     [[nodiscard]] std::vector<finding> judge_group(const std::string& name, const views<group_report>& seen) {
-        std::vector<finding> found;
-        for (const auto& [node, own] : seen) {
-            if (!own->failure.empty()) {
-                found.emplace_back(down, node, fmt::format("has failed on node {}: {}", node, own->failure));
-            } else if (!own->alarm.empty()) {
-                found.emplace_back(degraded, node,
-                                   fmt::format("raises an alarm on node {}: {}", node, own->alarm));
-            }
-        }
         const auto newest = std::ranges::max_element(seen, {}, [](const auto& each) {
             const group_report& own = *each.second;
             return std::tuple(!own.voters.empty(), own.term, own.leader == each.first, own.last_entry);
         });
         const group_report& latest = *newest->second;
-        if (latest.voters.empty()) {
-            return found; // nobody has created the group
+        std::vector<finding> found;
+        if (!latest.voters.empty()) {
+            const quorum voters = quorum_of(latest.voters, seen);
+            const quorum old_voters = quorum_of(latest.old_voters, seen);
+            const node_id leader = latest.leader == newest->first ? latest.leader : node_id();
+            health_.groups.push_back({name, leader, latest.term, voters.all, voters.fit});
+            weigh(voters, "the Raft group " + name);
+            if (!old_voters.all.empty()) {
+                weigh(old_voters, "the Raft group " + name);
+            }
+            const quorum& worst = old_voters.all.empty() || old_voters.has_majority() ? voters : old_voters;
+            if (const nodes missing = without(worst.all, worst.alive); !missing.empty()) {
+                found.emplace_back(worst.has_majority() ? degraded : down, missing.front(),
+                                   fmt::format("{}reaches {} of {} voters, and lacks {}",
+                                               worst.has_majority() ? "" : "has no majority: it ",
+                                               worst.alive.size(), worst.all.size(), named(missing)));
+            }
         }
-        const nodes outside = keep_if(ids_, [&](node_id node) {
-            return is_alive(node) && seen.contains(node) && seen.at(node)->is_outside &&
-                   !has(latest.voters, node);
-        });
-        if (!outside.empty()) {
-            found.emplace_back(
-                degraded, outside.front(),
-                fmt::format("refuses the requests of {}, which it lacks as a voter or a learner",
-                            named(outside)));
-        }
-        const bool has_leader = latest.leader == newest->first;
-        const quorum voters = quorum_of(latest.voters, seen, latest);
-        const quorum old_voters = quorum_of(latest.old_voters, seen, latest);
-        health_.groups.push_back(
-            {name, has_leader ? latest.leader : node_id(), latest.term, voters.all, voters.fit});
-        weigh(voters, "the Raft group " + name);
-        if (!old_voters.all.empty()) {
-            weigh(old_voters, "the Raft group " + name);
-        }
-        const quorum& worst = old_voters.all.empty() || old_voters.has_majority() ? voters : old_voters;
-        const nodes missing = without(worst.all, worst.has_majority() ? worst.fit : worst.alive);
-        if (!worst.has_majority()) {
-            found.emplace_back(down, missing.front(),
-                               fmt::format("has no majority: it reaches {} of {} voters, and lacks {}",
-                                           worst.alive.size(), worst.all.size(), named(missing)));
-        } else if (!has_leader) {
-            found.emplace_back(down, node_id(), "has no leader");
-        } else if (!missing.empty()) {
-            found.emplace_back(degraded, missing.front(),
-                               fmt::format("has {} of {} voters: {} down or behind", worst.fit.size(),
-                                           worst.all.size(), subject(missing)));
+        const bool commits = std::ranges::any_of(
+            seen, [](const auto& each) { return each.second->can_vote && each.second->obstacle.empty(); });
+        for (const auto& [node, own] : seen) {
+            // A program may open a group that it never creates or uses.
+            const bool is_expected = !latest.voters.empty() || own->fails_requests || own->may_hide_data;
+            if (!own->obstacle.empty() && is_expected && is_open(node)) {
+                found.emplace_back(own->fails_requests || !commits ? down : degraded, node,
+                                   fmt::format("does not commit on node {}: {}", node, own->obstacle));
+            }
+            if (!own->alarm.empty()) {
+                found.emplace_back(degraded, node,
+                                   fmt::format("raises an alarm on node {}: {}", node, own->alarm));
+            }
         }
         return found;
     }
 
-    [[nodiscard]] quorum quorum_of(const nodes& voters, const views<group_report>& seen,
-                                   const group_report& latest) const {
+    [[nodiscard]] quorum quorum_of(const nodes& voters, const views<group_report>& seen) const {
         quorum made{voters};
         made.alive = keep_if(voters, [&](node_id node) {
             return is_alive(node) && seen.contains(node) && seen.at(node)->can_vote;
         });
-        made.fit = keep_if(made.alive, [&](node_id node) {
-            const group_report& own = *seen.at(node);
-            return own.failure.empty() && own.leader == latest.leader && !has(latest.behind, node) &&
-                   can_write(node);
-        });
+        made.fit = keep_if(made.alive, [&](node_id node) { return seen.at(node)->obstacle.empty(); });
         return made;
     }
 

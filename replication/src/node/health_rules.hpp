@@ -15,6 +15,15 @@
 
 namespace phoenix::replication::detail {
 
+/// A problem that the reporting node has found in itself. The text follows "node 3 ".
+struct problem_report {
+    static constexpr bool is_memberwise = true;
+
+    health_level level = health_level::degraded;
+    health_area area = health_area::members;
+    std::string text = {};
+};
+
 /// A member, as the reporting node sees it.
 struct member_report {
     static constexpr bool is_memberwise = true;
@@ -53,13 +62,14 @@ struct group_report {
     std::vector<node_id> old_voters = {};
     /// True if the group runs, and lists the reporting node with its present directory as a voter.
     bool can_vote = false;
-    /// On the leader: the followers that are far behind.
-    std::vector<node_id> behind = {};
+    /// The reason why the group has failed its test on the reporting node; empty if it has passed.
+    std::string obstacle = {};
+    /// True if the failure is lasting, or if it has hit requests lately.
+    bool fails_requests = false;
     /// See raft::group_status.
-    std::string failure = {};
     std::string alarm = {};
-    /// True if the group runs, and the reporting node is neither a voter nor a learner.
-    bool is_outside = false;
+    /// True if the reporting node may have data of the group that it cannot read. So the group is not simply a new one.
+    bool may_hide_data = false;
 };
 
 struct shard_report {
@@ -80,7 +90,8 @@ struct keyspace_report {
     bool is_cache = false;
 };
 
-/// A report travels in pages. Those after the first have only `groups`, `keyspaces` and `has_more`.
+/// A report travels in pages. The first one comes at once, so that the nodes behind this one can be asked during its
+/// tests. The later ones have only the members from `has_undelivered_writes` on.
 struct health_report {
     static constexpr bool is_memberwise = true;
 
@@ -88,31 +99,31 @@ struct health_report {
     std::string address = {};
     std::string zone = {};
     node_phase phase = node_phase::open;
-    /// The reason why the node is loading, if it is known.
-    std::string loading_obstacle = {};
-    bool is_fenced = false;
+    std::vector<problem_report> problems = {};
     /// True while request_stop() runs, and for some time after it has agreed.
     bool claims_stop = false;
     std::uint64_t memory_used = 0;
     std::uint64_t memory_max = 0;
     disk_health disk = disk_health::none;
-    /// See member_list::number() and membership::knows_members().
+    /// See member_list::number().
     std::uint64_t list_number = 0;
-    bool knows_members = true;
     /// Includes the reporting node if it is a member.
     std::vector<member_report> members = {};
     std::vector<link_report> links = {};
     /// A dialled address at which no node has ever answered, with the failure; empty if there is none.
     std::string unanswered = {};
+    /// True if the node has writes that would be lost with its process, and that no peer has taken during the tests.
+    bool has_undelivered_writes = false;
     std::vector<group_report> groups = {};
     std::vector<keyspace_report> keyspaces = {};
     bool has_more = false;
-    /// False if all types have durability::memory. Their writes go on while the disk is full.
-    bool needs_disk = true;
 };
 
 /// By the node that has answered.
 using health_reports = std::map<node_id, health_report>;
+
+inline constexpr const char* undelivered_obstacle =
+    "it has writes that are neither on its disk nor at a peer that stays";
 
 /// Precondition: `reports` has the report of `asked`.
 [[nodiscard]] cluster_health judge_health(node_id asked, const health_reports& reports);

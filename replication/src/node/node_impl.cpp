@@ -347,6 +347,10 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     if (self->log_) {
         co_await self->log_->finish();
     }
+    if (!has_left && !self->is_banned_ && !self->is_transient()) {
+        self->has_lost_writes_ = self->shard_.loses_writes();
+        self->for_each_copy([self](shard& copy) { self->has_lost_writes_ |= copy.loses_writes(); });
+    }
 }
 
 net::task<> node_impl::caught_up() {

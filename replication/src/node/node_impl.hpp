@@ -79,6 +79,17 @@ public:
 
     [[nodiscard]] net::task<result<>> until_durable();
 
+    /// Null without node_options::directory.
+    [[nodiscard]] const shard_log* disk() const noexcept { return log_.get(); }
+
+    /// True for a cluster of one node without a disk, whose data is meant to end with its process.
+    [[nodiscard]] bool is_transient() const {
+        return !log_ && others().other_members().empty() && !expects_peers();
+    }
+
+    /// See stop_result() in health.hpp.
+    [[nodiscard]] bool has_lost_writes() const noexcept { return has_lost_writes_; }
+
     /// Applies a new memory limit. `options` must be a result of with_memory_shares().
     void set_memory_shares(const node_options& options);
 
@@ -378,6 +389,7 @@ private:
     bool is_running_ = false;
     /// Never reset. A banned node is also fenced.
     bool is_banned_ = false;
+    bool has_lost_writes_ = false;
     /// Set once the directory is read, or the node has ended.
     net::event reading_ended_;
 };

@@ -370,7 +370,34 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
+    // Nodes without disks that all stop together give their data up on purpose.
+    const handover& ended = *life_.find_handover();
+    is_handed_over_ =
+        ended.is_delivered() || !loses_writes() ||
+        (!disk_ && ended.undelivered() == 0 && ended.is_everybody_stopping(host_.expected_peers()));
     is_over_.set();
+}
+
+batch_vector shard::writes_so_far() {
+    close_batch();
+    // As in begin_stop(), a disk keeps the changes that have arrived without their batches.
+    return disk_ ? delta_.joined() : delta_.covered();
+}
+
+[[gnu::cold]] bool shard::would_lose(const batch_vector& batches,
+                                     const std::function<bool(node_id)>& stays) const {
+    const auto counts = [&](const peer_link& link) {
+        return handover::can_take_over(progress(), link) && stays(link.peer.node);
+    };
+    return !is_cache_ &&
+           handover::undelivered(progress(), batches, disk_ ? disk_->durable().entries() : batch_vector(),
+                                 counts) > 0;
+}
+
+[[gnu::cold]] bool shard::loses_writes() const {
+    const handover* const stopping = life_.find_handover();
+    return stopping != nullptr && !is_handed_over_ && !is_cache_ &&
+           (stopping->has_leftovers() || would_lose(delta_.joined(), [](node_id) { return true; }));
 }
 
 net::task<> shard::until_handed_over() {

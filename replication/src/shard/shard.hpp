@@ -175,6 +175,19 @@ public:
     void begin_stop();
     /// Waits until that handover has ended.
     [[nodiscard]] net::task<> until_handed_over();
+
+    /// Closes the open batch, and returns the batches that a stop would have to hand over now.
+    [[nodiscard]] batch_vector writes_so_far();
+    /// True if some of these batches would be lost with this process: they are neither on its disk, nor at a peer that
+    /// can take them over, and for which `stays` is true.
+    [[nodiscard]] bool would_lose(const batch_vector& batches,
+                                  const std::function<bool(node_id)>& stays) const;
+    /// True if the shard has begun to stop, and would_lose() data that its handover has not delivered.
+    [[nodiscard]] bool loses_writes() const;
+
+    /// The loss of a cache is no loss of writes.
+    void set_cache(bool is_cache) noexcept { is_cache_ = is_cache; }
+
     /// Refuses further writes, and wakes all tasks that wait for the shard.
     void close() noexcept;
 
@@ -353,6 +366,9 @@ private:
     /// tick of their own.
     bool is_collecting_ = false;
     bool is_yield_requested_ = false;
+    bool is_cache_ = false;
+    /// True if the handover has ended without a loss. Its links may close before the process ends.
+    bool is_handed_over_ = false;
     /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
     /// refuse_writes().
     bool is_fenced_ = false;

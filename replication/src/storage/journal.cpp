@@ -123,6 +123,7 @@ journal::chunk& journal::chunk_for(std::size_t bytes) {
 
 std::uint64_t journal::count_record(std::size_t bytes) {
     queue_.back().last = next_;
+    queue_.back().appended = std::min(queue_.back().appended, loop_.now());
     room_ -= bytes;
     queued_bytes_ += bytes;
     work_.set();
@@ -191,6 +192,14 @@ net::task<> journal::until_durable(std::uint64_t number) {
                                     number, folder_));
         }
     }
+}
+
+net::nanoseconds journal::unsynced_age() const noexcept {
+    const net::monotonic_time oldest =
+        std::min(unsynced_since_, queue_.empty() ? net::no_deadline : queue_.front().appended);
+    // Before its sync is due, a record waits for the disk only during an operation.
+    const net::monotonic_time began = stalls_at_ == net::no_deadline ? stalls_at_ : stalls_at_ - stall_min;
+    return loop_.now() - std::min({loop_.now(), began, net::later(oldest, options_.sync_interval)});
 }
 
 bool journal::needs_mark() const noexcept {
@@ -302,6 +311,7 @@ net::task<> journal::write_queue() {
         }
         chunk next = std::move(queue_.front());
         queue_.pop_front();
+        unsynced_since_ = std::min(unsynced_since_, next.appended);
         queued_bytes_ -= next.bytes.size();
         if (next.large != nullptr) {
             queued_bytes_ -= record_bytes(next.large->size());
@@ -374,6 +384,7 @@ void journal::note_durable() {
                    next_);
     durable_ = written_;
     synchronized_ = loop_.now();
+    unsynced_since_ = net::no_deadline;
     repeated_bytes_ = 0;
     segments_.note_durable(durable_);
     report_progress();
@@ -398,6 +409,7 @@ void journal::give_up_segment(const std::string& why) {
     // The sync is not retried. After a failure, the kernel marks the pages as clean, so a second sync would succeed
     // without writing them (A. Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     file_.reset();
+    unsynced_since_ = net::no_deadline;
     written_ = durable_;
     segments_.note_failure();
     interrupt(why);

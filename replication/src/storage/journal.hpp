@@ -118,6 +118,10 @@ public:
     /// True while a write or a sync has been under way for more than half a second.
     [[nodiscard]] bool is_stalled() const noexcept { return is_stalled_; }
 
+    /// The time for which the oldest record that is not durable has been waiting for the disk; 0 if there is none. A wait
+    /// for journal_options::sync_interval does not count.
+    [[nodiscard]] net::nanoseconds unsynced_age() const noexcept;
+
     /// The size of the records that are not written yet.
     [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
 
@@ -157,6 +161,8 @@ private:
         /// If not null, the chunk ends with a large record after `bytes`: `large_head` and this payload.
         std::unique_ptr<large_payload> large;
         record_head large_head;
+        /// The time of the first record.
+        net::monotonic_time appended = net::no_deadline;
     };
 
     [[nodiscard]] static net::task<> run_both(net::scope& children, journal* self);
@@ -226,6 +232,8 @@ private:
     net::event work_;
     net::event_timer sync_due_;
     net::monotonic_time synchronized_;
+    /// chunk::appended of the oldest chunk that has left the queue, and is not durable yet.
+    net::monotonic_time unsynced_since_ = net::no_deadline;
     /// The time at which the present operation counts as stalled. The timer is not moved for each operation, so it rings
     /// at the earlier time `next_stall_check_`.
     net::monotonic_time stalls_at_ = net::no_deadline;

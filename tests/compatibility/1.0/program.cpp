@@ -343,7 +343,7 @@ net::task<> use_health(node& node) {
         std::cout << "node " << member.id << (member.may_stop() ? " may stop\n" : " must stay\n");
     }
     const result<> allowed = co_await request_stop(node, 5s);
-    std::cout << to_string(allowed) << '\n';
+    std::cout << to_string(allowed) << ' ' << to_string(stop_result(node)) << '\n';
 }
 
 node_options options_of(node_id id, const std::string& directory, const std::string& backup = {}) {

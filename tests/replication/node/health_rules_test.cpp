@@ -46,11 +46,15 @@ BOOST_AUTO_TEST_SUITE(health_verdict)
 BOOST_AUTO_TEST_CASE(a_full_disk_comes_before_its_lag_and_only_that_voter_may_stop) {
     auto reports = healthy_reports(3);
     BOOST_TEST(judge_health(1, reports).tolerated_failures == 1U);
-    reports[1].groups[0].behind = {3};
+    reports[3].groups[0].obstacle = "a disk is too slow";
     BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
     BOOST_TEST(stop_permissions(reports) == "nny");
-    reports[3].disk = verdicts::disk_health::full;
-    BOOST_TEST(judge_health(1, reports).summary.starts_with("node 3 refuses writes: its disk is full"));
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "degraded");
+    reports[3].groups[0].fails_requests = true;
+    BOOST_TEST(to_string(judge_health(1, reports).level) == "down");
+    reports[3].problems.push_back({.text = "cannot save its data"});
+    BOOST_TEST(judge_health(1, reports)
+                   .summary.starts_with("node 3 cannot save its data; the Raft group locks does not"));
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_all_want_to_stop_do_not_take_their_majority_for_lost) {
@@ -138,11 +142,15 @@ BOOST_AUTO_TEST_CASE(the_only_copy_of_a_shard_may_stop_only_with_a_disk_or_as_a_
     }
 }
 
-BOOST_AUTO_TEST_CASE(almost_full_memory_degrades_the_health) {
-    auto reports = healthy_reports(1);
-    reports[1].memory_used = 980;
-    reports[1].memory_max = 1000;
-    BOOST_TEST(to_string(judge_health(1, reports).level) == "degraded");
+BOOST_AUTO_TEST_CASE(a_node_that_is_cut_off_may_stop_only_with_a_disk_that_works) {
+    auto reports = healthy_reports(2);
+    reports.erase(2);
+    reports[1].links.clear();
+    BOOST_TEST(stop_permissions(reports).front() == 'y');
+    for (const auto disk : {verdicts::disk_health::none, verdicts::disk_health::behind}) {
+        reports[1].disk = disk;
+        BOOST_TEST(stop_permissions(reports).front() == 'n');
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -164,7 +164,7 @@ def check_outsider(cluster, operator, _):
         cluster.add(number, listen, listens, options=("--data", cluster.folder / f"data{number}"))
     one, two = cluster.start()
     ask(one, "PHOENIX.RAFT", "BOOTSTRAP")
-    operator.sees(two, DEGRADED, "degraded: the Raft group keys refuses the requests of node 2")
+    operator.sees(two, DEGRADED, "degraded: the Raft group keys does not commit on node 2")
     ask(one, "PHOENIX.RAFT", "ADD", 2)
     operator.sees(two, OK, "ok")
 
@@ -199,11 +199,17 @@ def check_full_memory(cluster, operator, _):
     operator.sees(one, OK, "ok")
     with one.client() as client:
         client.pipeline([("SET", f"filler{number}", "x" * 100_000) for number in range(450)] + [("WAIT", 1, 0)])
-    used = health_of(one)["members"][1]["memory_used"]
-    ask(two, "CONFIG", "SET", "maxmemory", used * 103 // 100)
-    operator.sees(one, DEGRADED, "degraded: node 2 may refuse writes: its memory is almost full")
     ask(two, "CONFIG", "SET", "maxmemory", 32 << 20)
     operator.sees(one, DOWN, "down: node 2 refuses writes: its memory is full")
+
+
+def check_exit_status(cluster, operator, _):
+    one, two = cluster.mesh(["auto"] * 2)
+    operator.sees(one, OK, "ok")
+    set_link(one, "DOWN", two)
+    ask(one, "SET", "tea", "green")
+    operator.is_told(one, 1, "neither on its disk nor at a peer")
+    expect(one.stop(20) == 3 and "may be lost" in one.log_text(), f"expected the exit status 3:\n{one.log_text()}")
 
 
 def check_full_disk(cluster, operator, _, durability="interval"):
@@ -232,14 +238,15 @@ def check_full_disk(cluster, operator, _, durability="interval"):
     if durability == "memory":
         operator.sees(one, DEGRADED, "degraded: node 2 cannot save its data: its disk is full", take_all_space)
     else:
-        operator.sees(one, DOWN, "down: node 2 refuses writes: its disk is full", take_all_space)
+        operator.sees(one, DOWN, "down: node 2 refuses writes: the disk of node 2 is full", take_all_space)
 
 
 def main(given, _):
     checks = [check_cut_and_killed, check_shards_and_http]
     if not given.short:
         checks += [check_shard_majority, check_pages, check_dead_voters, check_outsider, check_members_without_votes,
-                   check_wrong_secret, check_full_memory, check_full_disk, partial(check_full_disk, durability="memory")]
+                   check_wrong_secret, check_full_memory, check_exit_status,
+                   check_full_disk, partial(check_full_disk, durability="memory")]
     for check in checks:
         with Cluster(given.program) as cluster:
             check(cluster, Operator(given), given.short)

@@ -62,6 +62,7 @@ def check(given, _):
         starts = [pool.submit(expect_one_line, 1, "choose another", given.program, *peer[2:], "--listen", listen, "--resp", resp)
                   for listen, resp in ((busy, f"{HOST}:0"), (f"{HOST}:0", busy))]
         expect_one_line(2, "found --colour; see --help", *peer, "--colour", "red")
+        expect_one_line(2, "that this user can write to, found /dev/null", *peer, "--data", "/dev/null/data")
         expect_one_line(2, "found --colour; see --help", admin, "leave", busy, *peer[4:], "--colour")
         subcommands = [(admin, name) for name in ("backup", "conflicts", "diff", "finalize-upgrade", "frames", "get", "health", "journal",
                                                   "leave", "list", "may-stop", "members", "raft", "repair", "verify", "watch")]

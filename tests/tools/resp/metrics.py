@@ -96,7 +96,11 @@ def check_output(peer, text):
     expect(get(peer.metrics, "/metrics?a=b")[0] == 200, "expected a query to be ignored")
     with socket.create_connection((HOST, peer.metrics)) as client:
         client.sendall(b"DELETE /metrics HTTP/1.1\r\n\r\n")
-        expect(client.makefile().read().startswith("HTTP/1.1 405 "), "expected only GET to be allowed")
+        expect(client.makefile().read().startswith("HTTP/1.1 405 "), "expected only GET and HEAD to be allowed")
+    with socket.create_connection((HOST, peer.metrics)) as client:
+        client.sendall(b"HEAD /readyz HTTP/1.1\r\n\r\n")
+        reply = client.makefile("rb").read()
+        expect(reply.startswith(b"HTTP/1.1 200 ") and reply.endswith(b"\r\n\r\n"), f"expected a head without a body, found {reply}")
     served = dict(re.findall(r"^# TYPE ((?:phoenix|process)_\w+) (\w+)", text.decode(), re.M))
     rows = dict(re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", TABLE.read_text(), re.M))
     differing = {name for name, _ in served.items() ^ rows.items() if not name.startswith(FLEETING + UNUSED)}

@@ -6,7 +6,8 @@
 //   const result<> allowed = co_await request_stop(node);       // before a planned restart
 //
 // The node asks all members for their reports, through other members where it has no link. Nothing is sent unless
-// somebody asks. Call the functions on the loop's thread. The node must outlive their tasks.
+// somebody asks. A report has outcomes, not predictions: the error that a write would get, the time for which records have
+// waited for the disk, and the result of a test in each Raft group. Call the functions on the loop's thread. The node must outlive their tasks.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -29,12 +30,13 @@ class node;
 enum class health_level : std::uint8_t {
     ok,
     degraded, ///< something is wrong or unknown, but no requests are known to fail
-    down,     ///< a Raft group lacks its majority, a shard has no copy, or a node refuses writes
+    down, ///< a node refuses writes or its disk hangs, a Raft group does not commit, or a shard has no copy
 };
 
 enum class health_area : std::uint8_t { members, links, raft, shards, disks, memory };
 
-/// See durability_status. A disk that has failed counts as `full`.
+/// See durability_status. A disk that has failed counts as `full`. It is `behind` if a record of the objects or of Raft has
+/// been waiting for it for more than 2 s.
 enum class disk_health : std::uint8_t { none, ok, behind, full, damaged };
 
 struct cluster_health {
@@ -79,7 +81,7 @@ struct cluster_health {
         node_id leader = 0;
         std::uint64_t term = 0;
         std::vector<node_id> voters = {};
-        /// The voters that have answered, have caught up, and can write to their disks.
+        /// The voters that have answered, and have passed the test: they have applied a new entry from their own disks.
         std::vector<node_id> up = {};
     };
 
@@ -114,7 +116,7 @@ struct cluster_health {
 };
 
 /// Gathers the members' reports, and judges them. A member that has not answered within `timeout` is a problem, and
-/// counts towards no majority. Throws only if the task is cancelled.
+/// counts towards no majority. The members have half of that time for their tests. Throws only if the task is cancelled.
 [[nodiscard]] net::task<cluster_health> check_health(node& asked,
                                                      net::nanoseconds timeout = std::chrono::seconds(2));
 
@@ -123,10 +125,18 @@ struct cluster_health {
 /// one that is lost already, is no obstacle. Unless it is the only member, a node without a disk cannot stop with the
 /// only copy of a shard: it must leave.
 ///
+/// The stop is also refused while a write that this node had at the call is neither on its own disk, nor at a peer that
+/// stays. Its own disk is enough, since the write returns with the node. The call takes at most twice the timeout.
+///
 /// From the call until 30 s after an `ok`, the other nodes count this one as stopping. Of two nodes that cannot both be
 /// spared, at most one gets `ok`. Both may be rejected, so retry after a random pause.
 [[nodiscard]] net::task<result<>> request_stop(node& asked,
                                                net::nanoseconds timeout = std::chrono::seconds(2));
+
+/// Call this once node::run() has ended after a stop. The result is `unconfirmed`, with errc::not_durable, if the node had
+/// writes that are neither on its disk, nor known to be at a peer that goes on. Data that is meant to vanish does not
+/// count: that of caches, of a cluster of one node without a disk, and of nodes without disks that all stop together.
+[[nodiscard]] result<> stop_result(node& stopped);
 
 /// Each of these returns the enumerator's name.
 [[nodiscard]] std::string_view to_string(health_level level) noexcept;

@@ -58,7 +58,7 @@ struct unstable {
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. The node then
     /// goes by this function when it hurries expiry, garbage collection and exclusions. A minority leaves it to the
     /// program to refuse writes. The function is called on the loop's thread, and must be fast. With such a function,
-    /// the node itself never throws errc::memory_full.
+    /// the node itself never throws errc::memory_full, but reports that it refuses writes above the limit.
     static void set_memory_gauge(node& owner, std::function<std::size_t()> gauge);
 
     /// True above three quarters of node_options::memory_max.

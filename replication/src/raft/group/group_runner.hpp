@@ -37,6 +37,11 @@ public:
     /// errc::not_durable if the disk fails.
     [[nodiscard]] net::task<std::string> run();
 
+    /// See journal::unsynced_age().
+    [[nodiscard]] net::nanoseconds unsynced_age() const noexcept {
+        return log_ ? log_->unsynced_age() : net::nanoseconds(0);
+    }
+
     /// True while the groups are running. The functions below may be called only then.
     [[nodiscard]] bool is_running() const noexcept { return is_running_; }
 

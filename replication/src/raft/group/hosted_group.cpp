@@ -699,6 +699,9 @@ result<receipt> hosted_group::take_result(waiting_operation& own) {
         proposals_.end(own, own.abandoned(net::errc::timed_out, "timed out: " + diagnose()));
         wake();
     }
+    if (own.result->error == errc::unavailable || own.result->error == net::errc::timed_out) [[unlikely]] {
+        note_failed_request();
+    }
     const outcome ended = own.result->outcome;
     ++(ended == outcome::ok         ? counters.committed
        : ended == outcome::rejected ? counters.rejected
@@ -729,6 +732,7 @@ net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string
     }
     if (!own->failure.empty()) {
         ++counters.failed_reads;
+        note_failed_request();
         co_return result<>::rejected(errc::unavailable,
                                      fmt::format("{} group {}: {}", action, name_, own->failure));
     }
@@ -748,6 +752,64 @@ net::task<> hosted_group::check_position(log_index position, std::function<log_i
                                     name_, next.value, position.value));
         }
     }
+}
+
+void hosted_group::note_failed_request() noexcept {
+    fails_until_ = net::later(context_.loop.now(), 10s);
+}
+
+[[gnu::cold]] net::task<> hosted_group::test(bool writes, net::monotonic_time deadline) {
+    net::loop& loop = context_.loop;
+    if (!is_running() || !failure_.empty() || !core_->log().members().has(core_->self())) {
+        last_test = explain_failed_test();
+        co_return;
+    }
+    // The read shows that this member is not behind. Alone, it would also pass if all disks hung.
+    const read_queue::handle read = reads_.add(loop.now());
+    const scope_exit guard([this, read] { reads_.remove(read); });
+    wake();
+    const auto may_pass = [&] {
+        return read->failure.empty() && loop.now() < deadline;
+    };
+    // Any new entry will do. All members are tested at once, so after a random pause, the first proposal serves them all.
+    log_index wanted = writes ? core_->log().last().next() : log_index();
+    const auto pause_max = static_cast<std::uint64_t>(context_.options.group.heartbeat_interval().count());
+    net::monotonic_time proposal_due = net::later(loop.now(), net::nanoseconds(loop.random() % pause_max));
+    while (may_pass() && applied() < wanted) {
+        const entry_log& log = core_->log();
+        wanted = std::min(wanted, log.last().next()); // a new leader may have cut the log
+        if (loop.now() >= proposal_due) {
+            const bool proposes = can_submit() && log.last() < wanted && log.durable() == log.last();
+            if (proposes) {
+                core_->propose(loop.now(), {0, time_entry, {}});
+                wake();
+            }
+            proposal_due =
+                net::later(loop.now(), proposes ? options_.election_timeout : net::nanoseconds(pause_max));
+        }
+        net::event_timer timer(loop, changed_);
+        timer.set(std::min(deadline, proposal_due));
+        changed_.reset();
+        co_await changed_.wait();
+    }
+    if (may_pass()) {
+        net::event_timer timer(loop, read->done);
+        timer.set(deadline);
+        co_await read->done.wait();
+    }
+    const bool has_passed =
+        read->failure.empty() && read->index != log_index() && applied() >= std::max(wanted, read->index);
+    last_test = has_passed ? std::string() : explain_failed_test();
+}
+
+[[gnu::cold]] std::string hosted_group::explain_failed_test() const {
+    // The exception of a state machine may quote keys or values.
+    if (!failure_.empty()) {
+        return "it has failed, and the log of this node has the reason";
+    }
+    return is_running() && core_->log().durable() < core_->log().committed()
+               ? "the disk of this node has not written the last entries"
+               : diagnose();
 }
 
 net::task<> hosted_group::until_applied(log_index number) {

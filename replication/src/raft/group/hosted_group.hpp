@@ -259,6 +259,16 @@ public:
     /// See group::catch_up().
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
+    /// Tests whether requests succeed on this member, and sets `last_test`. A read must pass. If `writes` is set, this
+    /// member must also apply a new entry, which takes its own disk and those of a majority.
+    [[nodiscard]] net::task<> test(bool writes, net::monotonic_time deadline);
+
+    /// The reason why the last test() has failed; empty if it has passed. It quotes no keys or values.
+    std::string last_test = "it has just been opened";
+
+    /// True if a command or a read has failed here in the last ten seconds, because the group was not available.
+    [[nodiscard]] bool has_failed_requests() const noexcept { return context_.loop.now() < fails_until_; }
+
     /// Waits until applied_number() is at least `number`. Throws errc::unavailable if it never will be.
     [[nodiscard]] net::task<> until_applied(log_index number);
 
@@ -326,6 +336,9 @@ private:
     [[nodiscard]] bool invites_retry(const waiting_operation& own) const noexcept;
     /// Returns the result of an operation. If there is none, the operation times out.
     [[nodiscard]] result<receipt> take_result(waiting_operation& own);
+    void note_failed_request() noexcept;
+    /// Returns the value for `last_test`.
+    [[nodiscard]] std::string explain_failed_test() const;
     /// Proposes a `version_entry` if one is due. Precondition: this member leads.
     void raise_version();
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
@@ -397,6 +410,8 @@ private:
     /// The last result of yield_to_callers().
     bool has_yielded_ = false;
     read_queue reads_;
+    /// See has_failed_requests().
+    net::monotonic_time fails_until_{};
     /// The id of the latest request_change(), and the place to store the leader's refusal of that request.
     std::uint64_t change_id_ = 0;
     std::weak_ptr<std::optional<refusal>> change_refused_;

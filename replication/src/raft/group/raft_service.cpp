@@ -7,6 +7,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
@@ -298,6 +299,53 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     co_return co_await runner.run();
 }
 
+// --- Health.
+
+[[gnu::cold]] net::task<> raft_service::test_groups(net::monotonic_time deadline) {
+    // An entry in each group would grow the logs of thousands of idle ones. So the groups take turns. Those in which
+    // requests fail do not wait for theirs, but have a limit of their own.
+    constexpr std::size_t writers_max = 4;
+    const net::monotonic_time began = context_->loop.now();
+    std::size_t turns = 0;
+    std::size_t suspects = 0;
+    std::vector<net::task<>> tests;
+    for (auto next = groups_.upper_bound(last_written_); tests.size() < groups_.size(); ++next) {
+        next = next == groups_.end() ? groups_.begin() : next;
+        hosted_group& group = *next->second;
+        const bool has_turn =
+            group.is_running() && group.core().log().members().has(context_->self) && turns++ < writers_max;
+        last_written_ = has_turn ? group.id() : last_written_;
+        const bool writes = has_turn || (group.has_failed_requests() && suspects++ < writers_max);
+        tests.push_back(group.test(writes, deadline));
+    }
+    co_await net::when_all(std::move(tests));
+    // A disk that has kept the writers waiting would do the same to the groups that have only read.
+    if (unsynced_age() > (deadline - began) / 2) {
+        for (const auto& [id, each] : groups_) {
+            each->last_test = "the disk of this node hangs, or is full";
+        }
+    }
+}
+
+[[gnu::cold]] std::vector<tested_group> raft_service::tested_groups(std::size_t first,
+                                                                    std::size_t count) const {
+    std::vector<tested_group> found;
+    auto each = std::next(groups_.begin(), static_cast<std::ptrdiff_t>(std::min(first, groups_.size())));
+    for (; each != groups_.end() && found.size() < count; ++each) {
+        const hosted_group& group = *each->second;
+        found.push_back({group.status(), group.last_test, group.has_failed_requests()});
+    }
+    return found;
+}
+
+net::nanoseconds raft_service::unsynced_age() const noexcept {
+    return runner_ != nullptr ? runner_->unsynced_age() : net::nanoseconds(0);
+}
+
+bool raft_service::has_damaged_files() const noexcept {
+    return context_->has_damaged_files;
+}
+
 // --- Backups.
 
 std::vector<std::string> raft_service::group_names() const {
@@ -306,15 +354,6 @@ std::vector<std::string> raft_service::group_names() const {
         names.push_back(each.second->name());
     }
     return names;
-}
-
-std::vector<group_status> raft_service::statuses(std::size_t first, std::size_t count) const {
-    std::vector<group_status> found;
-    auto each = std::next(groups_.begin(), static_cast<std::ptrdiff_t>(std::min(first, groups_.size())));
-    for (; each != groups_.end() && found.size() < count; ++each) {
-        found.push_back(each->second->status());
-    }
-    return found;
 }
 
 net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {

@@ -49,6 +49,14 @@ struct group_snapshot {
     std::string failure;
 };
 
+/// The status of a group on this node, with the result of raft_service::test_groups().
+struct tested_group {
+    group_status status;
+    /// See hosted_group for these two.
+    std::string last_test;
+    bool has_failed_requests = false;
+};
+
 class raft_service final : public builtin_protocol {
 public:
     /// `owner` must outlive the service.
@@ -100,8 +108,17 @@ public:
     /// Precondition: the group is open.
     [[nodiscard]] group handle_of(const std::string& name) const { return group(group_named(name)); }
 
-    /// Returns the status of up to `count` open groups, after skipping `first` of them in the order of their ids.
-    [[nodiscard]] std::vector<group_status> statuses(std::size_t first, std::size_t count) const;
+    /// Runs hosted_group::test() in all open groups. Only a few of them write, since they all share one disk.
+    [[nodiscard]] net::task<> test_groups(net::monotonic_time deadline);
+
+    /// Describes up to `count` open groups, after skipping `first` of them in the order of their ids.
+    [[nodiscard]] std::vector<tested_group> tested_groups(std::size_t first, std::size_t count) const;
+
+    /// See journal::unsynced_age().
+    [[nodiscard]] net::nanoseconds unsynced_age() const noexcept;
+
+    /// True if the directory has files that were set aside because of damage.
+    [[nodiscard]] bool has_damaged_files() const noexcept;
 
     /// Returns the state of an open group, with all commands that were committed before the call unless
     /// group_snapshot::failure is set. Throws errc::unavailable.
@@ -192,6 +209,8 @@ private:
     std::function<void(std::size_t)> on_log_bytes_;
     net::monotonic_time report_due_{};
     std::size_t memory_max_ = 0;
+    /// The id of the last group that has had its turn to write in test_groups().
+    std::uint64_t last_written_ = 0;
 };
 
 } // namespace phoenix::replication::raft

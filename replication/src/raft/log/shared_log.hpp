@@ -70,6 +70,9 @@ public:
     /// The number of the last durable record.
     [[nodiscard]] std::uint64_t durable() const noexcept { return journal_.durable(); }
 
+    /// See journal::unsynced_age().
+    [[nodiscard]] net::nanoseconds unsynced_age() const noexcept { return journal_.unsynced_age(); }
+
     /// True after a failed write or sync. Records that were not yet durable are lost.
     [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
 

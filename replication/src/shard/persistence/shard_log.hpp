@@ -102,6 +102,11 @@ public:
         return journal_ ? journal_->backlog_bytes() : 0;
     }
 
+    /// See journal::unsynced_age().
+    [[nodiscard]] net::nanoseconds unsynced_age() const noexcept {
+        return journal_ ? journal_->unsynced_age() : net::nanoseconds(0);
+    }
+
     /// Changes journal_options::backlog_bytes_max.
     void set_backlog_max(std::size_t bytes) noexcept;
 

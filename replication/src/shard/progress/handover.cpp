@@ -12,7 +12,7 @@ void handover::link_down(const peer_link& link) {
     if (link.phase == codec::node_phase::stopping) {
         met_.erase(link.peer.node);
         ended_.insert(link.peer.node);
-        add_holdings(link, at_ended_);
+        add_holdings(acks_, link, wanted_, at_ended_);
     }
     check();
 }
@@ -23,30 +23,42 @@ void handover::leftovers_published() {
     check();
 }
 
+bool handover::can_take_over(const ack_exchange& acks, const peer_link& link) {
+    return link.phase != codec::node_phase::stopping && acks.peers().find(link.peer) != nullptr;
+}
+
 bool handover::is_delivered() const {
     return !has_leftovers_ && std::ranges::any_of(acks_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
-        // A peer that was replaced by a later process of its node does not count, even if it has everything.
-        return link.has_acked && link.phase != codec::node_phase::stopping &&
-               acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) && wanted_.leq(link.has);
+        return link.has_acked && can_take_over(acks_, link) && acks_.is_complete(link) &&
+               wanted_.leq(link.has);
     });
 }
 
-void handover::add_holdings(const peer_link& link, batch_vector& to) const {
-    if (acks_.is_complete(link)) {
+void handover::add_holdings(const ack_exchange& acks, const peer_link& link, const batch_vector& wanted,
+                            batch_vector& to) {
+    if (acks.is_complete(link)) {
         to.merge(link.has);
     }
-    to.advance(link.peer, wanted_.at(link.peer));
+    to.advance(link.peer, wanted.at(link.peer));
 }
 
 std::uint64_t handover::undelivered() const {
     // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
-    batch_vector elsewhere = at_ended_;
-    for (const auto& [id, link] : acks_.links()) {
-        add_holdings(link, elsewhere);
+    return undelivered(acks_, wanted_, at_ended_, [](const peer_link&) { return true; }) +
+           (has_leftovers_ ? 1 : 0);
+}
+
+std::uint64_t handover::undelivered(const ack_exchange& acks, const batch_vector& wanted,
+                                    batch_vector elsewhere,
+                                    const std::function<bool(const peer_link&)>& counts) {
+    for (const auto& [id, link] : acks.links()) {
+        if (counts(link)) {
+            add_holdings(acks, link, wanted, elsewhere);
+        }
     }
-    std::uint64_t count = has_leftovers_ ? 1 : 0;
-    for (const auto& [origin, number] : wanted_) {
+    std::uint64_t count = 0;
+    for (const auto& [origin, number] : wanted) {
         count += batch_vector::distance(elsewhere.at(origin), number);
     }
     return count;

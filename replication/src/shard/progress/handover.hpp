@@ -17,6 +17,7 @@
 #include "shard/progress/peer_table.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -48,13 +49,24 @@ public:
     /// as one batch.
     [[nodiscard]] std::uint64_t undelivered() const;
 
+    /// Returns how many of the batches in `wanted` are neither in `elsewhere`, nor known to have reached the peer on a
+    /// link that `counts`. A node can ask this before it stops.
+    [[nodiscard]] static std::uint64_t undelivered(const ack_exchange& acks, const batch_vector& wanted,
+                                                   batch_vector elsewhere,
+                                                   const std::function<bool(const peer_link&)>& counts);
+
+    /// True if the peer on this link can take data over: it is not stopping, and no later process has replaced it.
+    [[nodiscard]] static bool can_take_over(const ack_exchange& acks, const peer_link& link);
+
+    [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
+
     /// The time at which to call is_done() again if no event occurs earlier.
     [[nodiscard]] net::monotonic_time next() const noexcept { return due_; }
 
 private:
-    [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
-    /// Adds the batches that the peer on a link has.
-    void add_holdings(const peer_link& link, batch_vector& to) const;
+    /// Adds the batches that the peer on a link has. It has all of its own that are in `wanted`.
+    static void add_holdings(const ack_exchange& acks, const peer_link& link, const batch_vector& wanted,
+                             batch_vector& to);
     void check() const noexcept;
 
     const ack_exchange& acks_;

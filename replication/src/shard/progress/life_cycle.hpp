@@ -103,6 +103,9 @@ public:
     /// True if the handover has ended and the process may exit.
     [[nodiscard]] bool is_over() const noexcept { return is_over_; }
 
+    /// Null before stop().
+    [[nodiscard]] const handover* find_handover() const noexcept { return std::get_if<handover>(&stage_); }
+
     /// Returns handover::undelivered(); 0 before stop().
     [[nodiscard]] std::uint64_t undelivered() const;
 
