@@ -77,10 +77,10 @@ constexpr net::nanoseconds healing_max = 30s;
 /// The recent requests of one client. The times are those of the world.
 struct client_record {
     /// The end of the first request that has failed since the last success.
-    std::optional<net::nanoseconds> fails_since;
+    std::optional<net::nanoseconds> fails_since = {};
     /// The time of a verdict `ok` that began after they had failed for too long. The fault may have ended just before, so
     /// only a later failure proves it wrong.
-    std::optional<net::nanoseconds> denied_at;
+    std::optional<net::nanoseconds> denied_at = {};
     /// The start of the last request that has not lacked a majority.
     net::nanoseconds served_at{-1};
 };
@@ -154,7 +154,14 @@ private:
     // --- Processes.
 
     void add_machine(node_id id) {
-        host& own = cluster_.add();
+        // A full disk harms a journal only once that needs a new segment.
+        net::loop_options loop;
+        loop.log.level = world_.keeps_journal() ? net::log_level::trace : net::log_level::error;
+        loop.log.messages_per_window = 10'000;
+        loop.log.sink = [this](const net::log_record& record) {
+            last_shortage_ = record.event == "journal_full" ? world_.elapsed() : last_shortage_;
+        };
+        host& own = cluster_.add_machine(loop);
         replication::node_options& options = own.options;
         options = scenario_options("verdict", id, test_cluster::addresses(size_));
         if (has_disks_) {
@@ -419,16 +426,6 @@ private:
             remedy();
         }
         faults_ended_ = world_.elapsed();
-        for (host& each : cluster_) {
-            // As its log says, a node that has outlived its Raft service must be restarted.
-            if (each.is_running() && !each.is_stopping && !each.state->map.group().status().failure.empty()) {
-                stop(each);
-            }
-        }
-        static_cast<void>(world_.run_until(
-            [this] { return std::ranges::none_of(cluster_, &host::is_stopping); }, healing_max));
-        world_.run_for(10ms);
-        cluster_.start_machines();
     }
 
     // --- Stops.
@@ -480,7 +477,8 @@ private:
         }
         const std::set<std::size_t> has_majority = served_since(ends - 8s, own);
         for (const std::size_t kind : had_majority) {
-            if (!is_forced && excused_until_ < asked && !has_majority.contains(kind)) {
+            if (!is_forced && std::max(excused_until_, last_shortage_) < asked &&
+                !has_majority.contains(kind)) {
                 cluster_.blame("a stop that was allowed has taken the majority: " +
                                std::string(request_kinds[kind].name));
             }
@@ -530,8 +528,17 @@ private:
     }
 
     void expect_ok() {
-        cluster_.blame(cluster_.poll(1s, faults_ended_ + healing_max - world_.elapsed(),
-                                     [this] { return find_complaint(); }));
+        cluster_.blame(cluster_.poll(1s, faults_ended_ + healing_max - world_.elapsed(), [this] {
+            for (host& each : cluster_) {
+                // As its log says, a node that has outlived its Raft service must be restarted.
+                if (each.is_running() && !each.is_stopping &&
+                    !each.state->map.group().status().failure.empty()) {
+                    stop(each);
+                }
+            }
+            cluster_.start_machines();
+            return find_complaint();
+        }));
     }
 
     void expect_confirmed_writes() {
@@ -566,6 +573,7 @@ private:
     /// Earlier writes may have been lost in a crash, or with a warning. Other scenarios judge those.
     net::nanoseconds excused_until_{0};
     net::nanoseconds last_fault_{0};
+    net::nanoseconds last_shortage_{0};
     net::nanoseconds faults_ended_{0};
     std::vector<std::function<void()>> remedies_;
     /// The results of await(), whose tasks may end after it has returned.

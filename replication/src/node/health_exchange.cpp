@@ -54,6 +54,9 @@ struct health_query {
     /// Only from a node to itself: identifies a call of request_stop(), whose claim ends after `claim_lifetime`.
     std::uint64_t claim = 0;
     net::nanoseconds claim_lifetime{0};
+    /// Makes the receiver call all its peers, since a link that was cut stays up for some seconds. That takes a call on each
+    /// link of the cluster, so only request_stop() asks for it.
+    bool tests_links = false;
 };
 
 /// Sends the query to the first node of its route, which must not be empty.
@@ -235,25 +238,48 @@ private:
         std::erase_if(claims_, [now](const auto& each) { return each.second <= now; });
         if (query.page == 1) {
             const net::nanoseconds time = std::min<net::nanoseconds>(call.timeout / 2, health_test_max);
-            calls_->spawn(call, test_and_reply(call.id, net::later(now, time)));
+            calls_->spawn(call, test_and_reply(call.id, query.tests_links, net::later(now, time)));
             return;
         }
-        reply(call.id, query.page == 0 ? describe_node() : page_of(query.page - 1));
+        reply(call.id, query.page == 0 ? describe_node() : with_page(query.page - 1, {}));
     }
 
     void reply(call_id call, const health_report& report) {
         calls_->reply(call, codec::rpc_value{crdt::encode(report)});
     }
 
-    [[gnu::cold]] [[nodiscard]] net::task<> test_and_reply(call_id call, net::monotonic_time deadline) {
+    [[gnu::cold]] [[nodiscard]] net::task<> test_and_reply(call_id call, bool tests_links,
+                                                           net::monotonic_time deadline) {
+        health_report report;
+        std::vector<net::task<>> tests;
+        tests.push_back(services_.groups().test_groups(deadline));
+        tests.push_back(test_delivery(deadline, &report));
+        for (const member_report& each : list_members()) {
+            if (tests_links && calls_->link_to(each.node)) {
+                tests.push_back(test_link(each.node, deadline, &report));
+            }
+        }
+        co_await net::when_all(std::move(tests));
+        reply(call, with_page(0, std::move(report)));
+    }
+
+    [[gnu::cold]] [[nodiscard]] net::task<> test_delivery(net::monotonic_time deadline,
+                                                          health_report* report) {
         const std::function<bool(node_id)> any_peer = [](node_id) {
             return true;
         };
-        const auto tested = co_await net::when_all(until_delivered(&core_, any_peer, deadline),
-                                                   services_.groups().test_groups(deadline));
-        health_report report = page_of(0);
-        report.has_undelivered_writes = !std::get<0>(tested);
-        reply(call, report);
+        const bool is_delivered = co_await until_delivered(&core_, any_peer, deadline);
+        report->has_undelivered_writes = !is_delivered;
+    }
+
+    [[gnu::cold]] [[nodiscard]] net::task<> test_link(node_id peer, net::monotonic_time deadline,
+                                                      health_report* report) {
+        const health_query empty_page{.route = {peer}, .page = UINT32_MAX};
+        const result<codec::rpc_value> answer =
+            co_await send_health_query(calls_.get(), empty_page, deadline);
+        if (!answer) {
+            report->silent_peers.push_back(peer);
+        }
     }
 
     [[nodiscard]] net::task<> relay(call_id call, health_query query, net::monotonic_time deadline) {
@@ -314,7 +340,7 @@ private:
             std::max(services_.groups().unsynced_age(),
                      core_.disk() != nullptr ? core_.disk()->unsynced_age() : net::nanoseconds(0));
         problem_report found{.area = health_area::disks};
-        if (status.durability && !status.durability->accepts_changes) {
+        if ((status.durability && !status.durability->accepts_changes) || services_.groups().is_disk_full()) {
             report.disk = disk_health::full;
             found.text = "cannot save its data: its disk is full, or has failed";
         } else if (age > healthy_unsynced_age_max) {
@@ -351,8 +377,7 @@ private:
     }
 
     /// Groups and keyspaces are never closed. So if one is opened between two pages, entries repeat, but none is lost.
-    [[gnu::cold]] [[nodiscard]] health_report page_of(std::size_t page) const {
-        health_report report;
+    [[gnu::cold]] [[nodiscard]] health_report with_page(std::size_t page, health_report report) const {
         const raft::raft_service& groups = services_.groups();
         for (const raft::tested_group& each :
              groups.tested_groups(page * groups_per_health_page, groups_per_health_page)) {
@@ -410,6 +435,7 @@ private:
             if (visited_.insert(each.peer).second) {
                 health_query next{query.route.back() == self_ ? std::vector<node_id>() : query.route};
                 next.route.push_back(each.peer);
+                next.tests_links = query.tests_links;
                 visits.push_back(visit(std::move(next)));
             }
         }
@@ -428,6 +454,9 @@ private:
             }
             report.has_more = page->has_more;
             report.has_undelivered_writes = report.has_undelivered_writes || page->has_undelivered_writes;
+            for (member_report& each : report.members) {
+                each.lacks_link = each.lacks_link || std::ranges::count(page->silent_peers, each.node) > 0;
+            }
             std::ranges::move(page->groups, std::back_inserter(report.groups));
             std::ranges::move(page->keyspaces, std::back_inserter(report.keyspaces));
         }
@@ -480,7 +509,7 @@ private:
     // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
     // No id wins a tie, since the loser may have read the winner's report before that had the claim.
     net::loop& loop = node_access::impl(asked).loop();
-    health_query own{.claim_lifetime = timeout + timeout / 2 + stop_claim_lifetime};
+    health_query own{.claim_lifetime = timeout + timeout / 2 + stop_claim_lifetime, .tests_links = true};
     loop.random_bytes(std::as_writable_bytes(std::span(&own.claim, 1)));
     own.claim |= 1U;
     health_survey survey(asked, timeout);

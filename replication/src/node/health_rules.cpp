@@ -453,7 +453,9 @@ private:
         made.alive = keep_if(voters, [&](node_id node) {
             return is_alive(node) && seen.contains(node) && seen.at(node)->can_vote;
         });
-        made.fit = keep_if(made.alive, [&](node_id node) { return seen.at(node)->obstacle.empty(); });
+        // On a full disk, the test passes until the last segment has filled up.
+        made.fit = keep_if(made.alive,
+                           [&](node_id node) { return seen.at(node)->obstacle.empty() && can_write(node); });
         return made;
     }
 

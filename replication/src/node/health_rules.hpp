@@ -114,6 +114,8 @@ struct health_report {
     std::string unanswered = {};
     /// True if the node has writes that would be lost with its process, and that no peer has taken during the tests.
     bool has_undelivered_writes = false;
+    /// With health_query::tests_links: the linked members that have not answered this node.
+    std::vector<node_id> silent_peers = {};
     std::vector<group_report> groups = {};
     std::vector<keyspace_report> keyspaces = {};
     bool has_more = false;

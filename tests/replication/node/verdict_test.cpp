@@ -143,7 +143,7 @@ BOOST_AUTO_TEST_CASE(a_full_disk_is_named_if_only_the_raft_log_grows) {
     }
     BOOST_TEST(!here.put(full, "lock", "1"));
     BOOST_TEST(has_text(here.headline(leader),
-                        "down: node " + std::to_string(full) + " has been waiting for its disk"));
+                        "down: node " + std::to_string(full) + " cannot save its data: its disk is full"));
 }
 
 BOOST_AUTO_TEST_CASE(a_group_whose_copies_are_all_damaged_is_down) {

@@ -42,6 +42,9 @@ public:
         return log_ ? log_->unsynced_age() : net::nanoseconds(0);
     }
 
+    /// See journal::is_full().
+    [[nodiscard]] bool is_disk_full() const noexcept { return log_ && log_->is_disk_full(); }
+
     /// True while the groups are running. The functions below may be called only then.
     [[nodiscard]] bool is_running() const noexcept { return is_running_; }
 

@@ -342,6 +342,10 @@ net::nanoseconds raft_service::unsynced_age() const noexcept {
     return runner_ != nullptr ? runner_->unsynced_age() : net::nanoseconds(0);
 }
 
+bool raft_service::is_disk_full() const noexcept {
+    return runner_ != nullptr && runner_->is_disk_full();
+}
+
 bool raft_service::has_damaged_files() const noexcept {
     return context_->has_damaged_files;
 }

@@ -117,6 +117,9 @@ public:
     /// See journal::unsynced_age().
     [[nodiscard]] net::nanoseconds unsynced_age() const noexcept;
 
+    /// See journal::is_full().
+    [[nodiscard]] bool is_disk_full() const noexcept;
+
     /// True if the directory has files that were set aside because of damage.
     [[nodiscard]] bool has_damaged_files() const noexcept;
 

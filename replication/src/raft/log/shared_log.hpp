@@ -73,6 +73,9 @@ public:
     /// See journal::unsynced_age().
     [[nodiscard]] net::nanoseconds unsynced_age() const noexcept { return journal_.unsynced_age(); }
 
+    /// See journal::is_full().
+    [[nodiscard]] bool is_disk_full() const noexcept { return journal_.is_full(); }
+
     /// True after a failed write or sync. Records that were not yet durable are lost.
     [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
 
