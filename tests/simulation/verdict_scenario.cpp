@@ -136,7 +136,7 @@ public:
             }
         }
         // A verdict that is ok must also stay so.
-        world_.run_for(std::max(faults_ended_ + healing_max - world_.elapsed(), net::nanoseconds(0)));
+        run_until(faults_ended_ + healing_max);
         cluster_.blame(find_complaint());
         is_writing_ = false;
         world_.run_for(request_timeout);
@@ -212,6 +212,10 @@ private:
     [[nodiscard]] static net::task<bool> bootstrap(host& own) {
         co_await own->admin().bootstrap();
         co_return true;
+    }
+
+    void run_until(net::nanoseconds time) {
+        world_.run_for(std::max(time - world_.elapsed(), net::nanoseconds(0)));
     }
 
     /// Runs a task on a node. Returns nothing if the node is down, or does not answer in time.
@@ -421,7 +425,7 @@ private:
         if (has_stop) {
             try_stop(cluster_.any(random_), ends);
         }
-        world_.run_for(std::max(ends - world_.elapsed(), net::nanoseconds(0)));
+        run_until(ends);
         for (const std::function<void()>& remedy : std::exchange(remedies_, {})) {
             remedy();
         }
@@ -470,7 +474,7 @@ private:
         own.note("stops");
         stop(own);
         const std::set<std::size_t> had_majority = served_since(std::max(asked - 3s, last_fault_), own);
-        world_.run_for(ends - world_.elapsed());
+        run_until(ends);
         if (!own.stopped) {
             ++tallies_["reported-losses"];
             excused_until_ = is_forced ? world_.elapsed() : excused_until_;

@@ -347,7 +347,10 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     if (self->log_) {
         co_await self->log_->finish();
     }
-    if (!has_left && !self->is_banned_ && !self->is_transient()) {
+    // A cluster without disks that stops as a whole gives its data up on purpose.
+    const bool is_given_up =
+        !self->log_ && self->shard_.life().find_handover()->is_everybody_stopping(self->expected_peers());
+    if (!has_left && !self->is_banned_ && !is_given_up) {
         self->has_lost_writes_ = self->shard_.loses_writes();
         self->for_each_copy([self](shard& copy) { self->has_lost_writes_ |= copy.loses_writes(); });
     }

@@ -370,11 +370,7 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
-    // Nodes without disks that all stop together give their data up on purpose.
-    const handover& ended = *life_.find_handover();
-    is_handed_over_ =
-        ended.is_delivered() || !loses_writes() ||
-        (!disk_ && ended.undelivered() == 0 && ended.is_everybody_stopping(host_.expected_peers()));
+    is_handed_over_ = life_.find_handover()->is_delivered() || !loses_writes();
     is_over_.set();
 }
 

@@ -1,6 +1,8 @@
 // The verdict, may-stop and the result of a stop, on simulated nodes. The scenario `verdict` has random faults.
 #include <phoenix/net/file.hpp>
+#include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/health.hpp>
 #include <phoenix/replication/keyspace.hpp>
@@ -11,6 +13,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <csignal>
 #include <optional>
 #include <string>
 #include <vector>
@@ -22,6 +25,10 @@ namespace {
 using namespace std::chrono_literals;
 using testing::test_node;
 using text_set = crdt::or_set<std::string>;
+
+net::task<> run_until_signal(node& self) {
+    co_await net::when_any(net::until_signal(), self.run());
+}
 
 /// Three nodes. Those with disks have `groups` maps.
 struct judged_cluster : testing::test_cluster {
@@ -44,8 +51,10 @@ struct judged_cluster : testing::test_cluster {
                     add_to_cart = add;
                 }
             };
+            each.serve = &run_until_signal;
             each.on_end = [this, &each] {
                 stopped = stop_result(*each);
+                losses += stopped ? 0 : 1;
             };
         }
         world.run_for(15s);
@@ -74,6 +83,7 @@ struct judged_cluster : testing::test_cluster {
     }
 
     result<> stopped;
+    int losses = 0;
     /// These are of node 3.
     keyspace* carts = nullptr;
     std::optional<keyspace_operation<text_set, std::string>> add_to_cart;
@@ -206,7 +216,7 @@ BOOST_AUTO_TEST_CASE(a_check_writes_to_only_a_few_of_many_idle_groups) {
 BOOST_AUTO_TEST_CASE(writes_that_are_only_in_memory_forbid_a_stop_and_spoil_its_result) {
     for (const bool has_disks : {false, true}) {
         for (const bool is_placed : {false, true}) {
-            judged_cluster here(has_disks, {.bytes_per_second = 100'000}, 0);
+            judged_cluster here(has_disks, {.bytes_per_second = 100'000, .disk = {}, .faults = {}}, 0);
             for (int index = 0; index < 500; ++index) {
                 const std::string key = std::to_string(index);
                 const std::string text = noise(here.machine(3).here(), 3'000);
@@ -225,7 +235,7 @@ BOOST_AUTO_TEST_CASE(writes_that_are_only_in_memory_forbid_a_stop_and_spoil_its_
 }
 
 BOOST_AUTO_TEST_CASE(steady_writes_do_not_forbid_a_stop) {
-    judged_cluster here(false, {.latency = 20ms}, 0);
+    judged_cluster here(false, {.latency = 20ms, .disk = {}, .faults = {}}, 0);
     here.machine(3).here().spawn(add_steadily(here[3].get()));
     here.world.run_for(1s);
     BOOST_TEST(here.may_stop(3).is_ok());
@@ -238,13 +248,18 @@ BOOST_AUTO_TEST_CASE(nodes_without_disks_lose_nothing_by_stopping_together_but_t
         here[1]->open<text_set>("menu").update([](auto set) { set.add("tea"); });
         here.settle();
         if (is_together) {
-            here.world.stop(here.machine(1));
-            here.world.stop(here.machine(2));
+            // Each hears that the others stop before it hears that they have its last write.
+            for (test_node& each : here.nodes()) {
+                each->open<text_set>("menu").update([](auto set) { set.add("milk"); });
+                here.world.signal(each.machine(), SIGTERM);
+            }
+            here.await([&] { return std::ranges::none_of(here.nodes(), &test_node::is_running); });
+            BOOST_TEST(here.losses == 0);
         } else {
             BOOST_TEST(here.stop(1).is_ok());
             BOOST_TEST(here.stop(2).is_ok());
+            BOOST_TEST(!here.stop(3).is_ok());
         }
-        BOOST_TEST(here.stop(3).is_ok() == is_together);
     }
 }
 
