@@ -331,6 +331,7 @@ private:
     /// Starts a random fault, which must last until `ends`. Adds its remedy to `remedies_`.
     void strike(net::nanoseconds ends) {
         host& victim = cluster_.any(random_);
+        last_victim_ = &victim;
         net::sim::node& machine = victim.machine();
         net::sim::node& other =
             cluster_[(victim.options.id + random_.below(size_ - 1)) % size_ + 1].machine();
@@ -423,7 +424,8 @@ private:
             world_.run_for(std::chrono::milliseconds(random_.below(1'000)));
         }
         if (has_stop) {
-            try_stop(cluster_.any(random_), ends);
+            // A node with a fault is the most likely to have writes that nobody else has.
+            try_stop(random_.below(2) == 0 ? *last_victim_ : cluster_.any(random_), ends);
         }
         run_until(ends);
         for (const std::function<void()>& remedy : std::exchange(remedies_, {})) {
@@ -457,7 +459,7 @@ private:
     /// No fault begins or ends before `ends`.
     void try_stop(host& own, net::nanoseconds ends) {
         world_.run_for(std::chrono::milliseconds(random_.below(8'000)));
-        const bool is_forced = !has_crashed_ && random_.below(5) == 0;
+        const bool is_forced = !has_crashed_ && random_.below(4) == 0;
         const net::nanoseconds asked = world_.elapsed();
         const std::optional<result<>> answer =
             is_forced ? result<>() : await<result<>>(own, [&own] { return request_stop(*own); }, 4s);
@@ -572,6 +574,7 @@ private:
     const net::sim::disk_plan healthy_disk_;
     bool is_writing_ = false;
     bool has_crashed_ = false;
+    host* last_victim_ = nullptr;
     std::uint64_t numbers_ = 0;
     std::vector<confirmed_write> confirmed_;
     /// Earlier writes may have been lost in a crash, or with a warning. Other scenarios judge those.

@@ -95,7 +95,8 @@ action define_health(CLI::App& command) {
 }
 
 action define_may_stop(CLI::App& command) {
-    command.description("Ask whether a peer can stop without taking a majority or the last copy of a write away");
+    command.description(
+        "Ask whether a peer can stop without taking a majority or the last copy of a write away");
     command.footer("Exit status: 0 if the peer may stop; 1 if it may not; 2 on other errors.");
     const auto options = std::make_shared<health_arguments>(command);
     detail::bind_number(command, "--wait", options->wait_seconds, "Seconds for which to ask again");
