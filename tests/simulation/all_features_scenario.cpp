@@ -1,6 +1,6 @@
 // Three or five nodes use disks, expiry, Raft, a keyspace, agents and TLS at once, with default options; half of the
-// clusters also agree on their members. Nodes start alone, are away for long, lose power together, or get an empty
-// volume. All steady clocks drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have
+// clusters also agree on their members. Nodes start alone, are away for long, lose power together, or get an empty or
+// damaged volume. All steady clocks drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have
 // a memory limit, so that a few megabytes of expired data lead to an exclusion.
 //
 // The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed
@@ -128,7 +128,7 @@ public:
             is_writing_ = true;
             pass(2s, 5s);
             host& chosen = cluster_.any(random_);
-            const std::uint64_t episode = random_.below(7);
+            const std::uint64_t episode = random_.below(8);
             const auto set_clock = [&] {
                 constexpr std::array<net::nanoseconds, 5> errors{0s, 45s, -45s, 1h, -1h};
                 const net::nanoseconds error = errors[random_.below(errors.size())];
@@ -138,6 +138,8 @@ public:
                 start_alone(chosen, set_clock);
             } else if (episode < 6) {
                 stay_away(chosen, set_clock);
+            } else if (episode < 7) {
+                damage_volume(chosen);
             } else {
                 replace_volume(chosen);
             }
@@ -395,6 +397,23 @@ private:
         world_.start(emptied.machine());
         pass(1s, 20s);
         world_.rejoin(emptied.machine());
+    }
+
+    /// Two files of a stopped node are damaged. The node starts again before its network is up.
+    void damage_volume(host& damaged) {
+        settle(false);
+        pass(3s, 4s);
+        world_.stop(damaged.machine());
+        world_.isolate(damaged.machine());
+        for (int file = 0; file < 2; ++file) {
+            world_.damage_any_file(damaged.machine(), damaged.options.directory);
+        }
+        is_writing_ = true;
+        world_.start(damaged.machine());
+        pass(1s, 20s);
+        world_.rejoin(damaged.machine());
+        // A second damaged node could wait for this one, and this one for it.
+        settle(false);
     }
 
     // --- The oracle.

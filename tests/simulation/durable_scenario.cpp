@@ -2,7 +2,8 @@
 // end with a power failure on all machines at once, or with an orderly restart of one node after the other. A write
 // must not be lost once it has been reported as durable.
 //
-// In a quarter of the runs, one disk also damages data. The other nodes must then replace the damaged data.
+// In a quarter of the runs, one disk also damages data, and its files are deleted, cut or zeroed. The other nodes must
+// then replace the damaged data.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
@@ -93,6 +94,11 @@ net::sim::outcome run_durable(const net::sim::run_options& options) {
                 net::sim::disk_plan damaging = plan.disk;
                 damaging.corrupt_rate = 3'000;
                 nodes.world().change_disk(nodes.at(0), damaging);
+            }
+            if (random.below(30) == 0) {
+                nodes.world().stop(nodes.at(0));
+                nodes.world().damage_any_file(nodes.at(0));
+                nodes.world().start(nodes.at(0));
             }
             nodes.world().run_for(100ms);
         };

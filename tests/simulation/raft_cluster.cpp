@@ -197,6 +197,12 @@ void raft_cluster::disturb_members() {
 void raft_cluster::damage_disk(bool loses_all) {
     if (run_until([this] { return is_settled(); }, 100ms)) {
         host& victim = cluster_.any(random_);
+        if (!loses_all && random_.below(3) != 0) {
+            // After a crash, a log that has lost its last records looks like a torn one.
+            world_.stop(victim.machine());
+            world_.damage_any_file(victim.machine());
+            return;
+        }
         world_.lose_power(victim.machine());
         (loses_all ? victim.has_empty_disk : victim.has_changed_byte) = true;
     }

@@ -59,7 +59,7 @@ public:
     /// Asks a random node to add or remove a member, change a member's kind or priority, or transfer the leadership.
     void disturb_members();
 
-    /// Empties a random node's disk if `loses_all`, or else changes one byte on it. Does nothing unless is_settled().
+    /// Empties a random node's disk if `loses_all`, or else damages one file on it. Does nothing unless is_settled().
     void damage_disk(bool loses_all);
 
     /// Stops a random node in an orderly way.

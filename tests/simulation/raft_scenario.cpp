@@ -22,9 +22,9 @@ constexpr net::nanoseconds raft_faulty_time = 10s;
 
 /// The kind of events that a run has in addition to the random faults. A run has only one theme, because a group might
 /// not survive if one member loses its data while another is being removed.
-enum class theme : std::uint8_t { plain, changing_members, lost_disks, changed_bytes, orderly_stops };
+enum class theme : std::uint8_t { plain, changing_members, lost_disks, damaged_files, orderly_stops };
 
-constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", changing bytes on disks",
+constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", damaging files",
                                  ", orderly stops"};
 
 [[nodiscard]] raft_shape draw_raft_shape(net::sim::random_source& random) {
@@ -62,7 +62,7 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
         plan.latency = shape.round_trip / 2;
         plan.faults.pauses = {.every = 3s, .shortest = 100ms, .longest = 1500ms};
     }
-    // No algorithm survives silent damage on all disks at once. See theme::changed_bytes.
+    // No algorithm survives silent damage on all disks at once. See theme::damaged_files.
     plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
     plan.faults.down_max = static_cast<std::uint32_t>(shape.nodes);
     if (shape.service.directory.empty()) {
@@ -81,7 +81,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
             nodes.disturb_members();
         } else if (chosen == theme::orderly_stops && random.below(4) == 0) {
             nodes.stop_one();
-        } else if ((chosen == theme::lost_disks || chosen == theme::changed_bytes) && random.below(4) == 0) {
+        } else if ((chosen == theme::lost_disks || chosen == theme::damaged_files) && random.below(4) == 0) {
             nodes.damage_disk(chosen == theme::lost_disks);
         }
         if (random.below(4) == 0) {

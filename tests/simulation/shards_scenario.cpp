@@ -1,6 +1,6 @@
 // Shards move between nodes with disks, while clients write, read, list and back up (shards_ledger.hpp). Nodes
 // join and leave. Two can be away at once, be removed meanwhile, and return with their disk or with an empty one. A node
-// can be removed for good, and return all the same. Networks, disks and clocks fail, and all machines lose power at once,
+// can be removed for good, and return all the same. A file is deleted, cut or zeroed. Networks, disks and clocks fail, and all machines lose power at once,
 // preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
 //
 // Each answer must be right for its level, or an error. After the random faults, nodes keep coming and going; while a
@@ -383,6 +383,8 @@ private:
         } else if (event < 14 && is_member && can_lose_disk(chosen)) {
             --losses_left_;
             replace_disk(chosen);
+        } else if (event < 14 && is_member && chosen.is_running() && may_damage_file()) {
+            damage_file(chosen);
         } else if (is_member) {
             random_.below(2) == 0 ? world_.stop(chosen.machine()) : world_.lose_power(chosen.machine());
             world_.run_for(100ms);
@@ -424,6 +426,23 @@ private:
         }
         own.options.directory = "/volume" + std::to_string(++own.volume);
         own.emptied_at = ledger_.now();
+    }
+
+    /// A damaged node waits for intact copies, so these must exist: it is the only loss of the run.
+    [[nodiscard]] bool may_damage_file() const {
+        return layout_.factor > 1 && has_opened_ && losses_left_ == 0 && !tallies_.contains("lost_disks") &&
+               !tallies_.contains("damaged_files") &&
+               std::ranges::all_of(cluster_, [](const shard_machine& each) {
+                   return each.stage == machine_stage::member && each.refusals == 0;
+               });
+    }
+
+    void damage_file(shard_machine& own) {
+        ++tallies_["damaged_files"];
+        world_.stop(own.machine());
+        world_.damage_any_file(own.machine(), own.options.directory);
+        // A write at the level `local` may have been on this disk alone.
+        static_cast<void>(ledger_.add_loss(own.options.id, false));
     }
 
     void bring_back(shard_machine& own) {

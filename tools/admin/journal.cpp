@@ -55,6 +55,10 @@ void print(const replication::directory_report& found, std::uint64_t records) {
     for (const replication::record_range& each : found.journal.damaged) {
         std::cout << "DAMAGED: records " << each.first << " to " << each.last << " cannot be read\n";
     }
+    if (!found.journal.damaged_files.empty()) {
+        std::cout << "DAMAGED: all or a part of " << found.journal.damaged_files
+                  << " is missing or cannot be read\n";
+    }
 }
 
 net::task<exit_code> check_journal(journal_options options) {

@@ -38,6 +38,46 @@ void disk::lose_power() {
     names_.lose_power(random_, counted_);
 }
 
+std::vector<stored_file> disk::list_files(const std::string& directory) {
+    std::vector<stored_file> files;
+    disk_entry found;
+    if (names_.find(directory, found) < 0 || found.directory == nullptr) {
+        return files;
+    }
+    for (const auto& [name, entry] : found.directory->now) {
+        const std::string path = directory + (directory.ends_with('/') ? "" : "/") + name;
+        if (entry.directory != nullptr) {
+            const std::vector<stored_file> below = list_files(path);
+            files.insert(files.end(), below.begin(), below.end());
+        } else {
+            files.push_back({path, entry.file->used_bytes()});
+        }
+    }
+    return files;
+}
+
+void disk::inflict(const file_damage& damage) {
+    constexpr std::uint64_t block_bytes = 4'096;
+    disk_names::position where;
+    disk_entry found;
+    if (names_.locate(damage.path, where) < 0 || where.name.empty() || names_.look(where, found) < 0) {
+        return;
+    }
+    if (damage.what == file_damage::kind::deleted) {
+        names_.remove_entry(++changes_, where, found);
+        names_.sync(where.parent(), changes_);
+    } else if (found.file == nullptr || damage.offset >= found.file->size()) {
+        return;
+    } else if (damage.what == file_damage::kind::cut) {
+        found.file->resize(++changes_, damage.offset);
+        found.file->sync(changes_);
+    } else {
+        const std::uint64_t begin = damage.offset / block_bytes * block_bytes;
+        found.file->overwrite(begin,
+                              std::vector<std::byte>(std::min(block_bytes, found.file->size() - begin)));
+    }
+}
+
 bool disk::strikes(std::uint32_t rate, std::uint64_t& count) {
     const bool does = rate != 0 && !is_calm_ && random_.chance(rate);
     count += does ? 1 : 0;

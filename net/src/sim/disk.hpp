@@ -47,6 +47,10 @@ public:
     /// May discard unsynchronized changes (disk_file.hpp, disk_names.hpp).
     void lose_power();
 
+    /// See the functions list_files() and damage_file() of `world`.
+    [[nodiscard]] std::vector<stored_file> list_files(const std::string& directory);
+    void inflict(const file_damage& damage);
+
     // --- Operations.
 
     /// An open file or directory. A file exists as long as it has a name or is open.

@@ -384,6 +384,18 @@ bool disk_file::flip_bit(std::uint64_t sector, std::uint64_t bit) {
     return true;
 }
 
+std::uint64_t disk_file::used_bytes() const noexcept {
+    for (auto each = sectors_.rbegin(); each != sectors_.rend(); ++each) {
+        const version& current = each->second.back();
+        for (std::uint64_t end = sector_bytes; end > 0 && !current.is_hole; --end) {
+            if (current.data.at(end - 1) != std::byte{0}) {
+                return std::min(size(), each->first * sector_bytes + end);
+            }
+        }
+    }
+    return 0;
+}
+
 void disk_file::overwrite(std::uint64_t offset, std::span<const std::byte> data) {
     for_each_sector(offset, data.size(), [&](auto number, auto within, auto done, auto part) {
         for (version& each : at(number)) {

@@ -55,6 +55,9 @@ public:
 
     [[nodiscard]] std::uint64_t size() const noexcept { return sizes_.back().bytes; }
 
+    /// Returns the size without the zeros at the end.
+    [[nodiscard]] std::uint64_t used_bytes() const noexcept;
+
     /// Precondition: the range is within the size.
     void read(std::uint64_t offset, std::span<std::byte> out) const;
 

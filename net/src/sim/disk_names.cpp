@@ -169,8 +169,12 @@ int disk_names::remove(change_number number, std::string_view path) {
     if (there.directory != nullptr) {
         return -EISDIR;
     }
-    change({.number = number, .from = &where.parent(), .old_name = where.name, .what = there});
+    remove_entry(number, where, there);
     return 0;
+}
+
+void disk_names::remove_entry(change_number number, const position& where, const disk_entry& there) {
+    change({.number = number, .from = &where.parent(), .old_name = where.name, .what = there});
 }
 
 int disk_names::rename(change_number number, std::string_view from, std::string_view to) {

@@ -68,6 +68,8 @@ public:
     void add_file(change_number change, const position& where, const std::shared_ptr<disk_file>& file);
     [[nodiscard]] int make_directory(change_number change, std::string_view path);
     [[nodiscard]] int remove(change_number change, std::string_view path);
+    /// Removes a name, even that of a directory with content. `there` is the result of look().
+    void remove_entry(change_number change, const position& where, const disk_entry& there);
     [[nodiscard]] int rename(change_number change, std::string_view from, std::string_view to);
 
     /// Synchronizes a directory: its changes up to `until` become durable, and so do the changes that they depend on.

@@ -210,6 +210,36 @@ void world::stall_disk(const node& who, nanoseconds time) {
     core_->tell_disk(who.number(), before);
 }
 
+std::string to_string(const file_damage& damage) {
+    if (damage.what == file_damage::kind::deleted) {
+        return damage.path + " is deleted";
+    }
+    return damage.path +
+           (damage.what == file_damage::kind::cut ? " is cut at byte " : " has a zeroed block at byte ") +
+           std::to_string(damage.offset);
+}
+
+std::vector<stored_file> world::list_files(const node& who, const std::string& directory) {
+    return core_->disk_of(who.number()).list_files(directory);
+}
+
+void world::damage_file(const node& who, const file_damage& damage) {
+    who.note(to_string(damage));
+    core_->disk_of(who.number()).inflict(damage);
+}
+
+void world::damage_any_file(const node& who, const std::string& directory) {
+    const std::vector<stored_file> files = list_files(who, directory);
+    if (files.empty()) {
+        return;
+    }
+    random_source random(core_->disk_of(who.number()).draw());
+    const stored_file& chosen = files[random.below(files.size())];
+    const auto what = static_cast<file_damage::kind>(random.below(3));
+    const bool is_at_start = chosen.used_bytes == 0 || random.below(4) == 0;
+    damage_file(who, {chosen.path, what, is_at_start ? 0 : random.below(chosen.used_bytes)});
+}
+
 void world::calm() {
     core_->tell({.what = happening::calm});
     faults_->calm();

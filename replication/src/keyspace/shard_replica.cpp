@@ -136,6 +136,11 @@ bool shard_replica::may_finish_loading() {
         std::ranges::any_of(peers_, lacks_channel)) {
         return false;
     }
+    // If all copies are damaged, a census would open them with whatever is left.
+    if (const persistence* const disk = copy_->data().disk();
+        disk != nullptr && disk->is_damaged() && !space_.options.is_cache && !has_loaded_peer()) {
+        return false;
+    }
     const bool is_late = load_deadline_ <= space_.shared.node.loop->now();
     return (is_intact() && (space_.awaited.empty() || is_late)) || quorum_->may_open(is_late);
 }

@@ -288,8 +288,9 @@ void shard::advance_life() {
     const std::string unheard = life_.has_data()  ? ""
                                 : needs_open_peer ? "a peer that it is in conflict with"
                                                   : host_.unheard_peers();
-    if (life_.advance(loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
-                      [this] { return host_.may_open(); })) {
+    if (life_.advance(
+            loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
+            [this] { return host_.may_open(); }, awaits_repair() ? missing_witnesses() : "")) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
     }
@@ -306,12 +307,23 @@ std::string shard::conflict() const {
                : host_.loading_obstacle();
 }
 
+[[gnu::cold]] std::string shard::missing_witnesses() {
+    const std::optional<std::vector<node_id>> missing = reads_.find_missing_witnesses(witnesses_);
+    return !missing ? "" : missing->empty() ? "a peer" : describe_nodes(*missing);
+}
+
 std::string shard::loading_obstacle() const {
     if (!is_loading()) {
         return {};
     }
     if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
         return found;
+    }
+    if (awaits_repair()) {
+        return fmt::format(
+            "its data is damaged ({}), and it waits for intact data from {}. To go on without that, "
+            "repair the directory (repair_directory, or phoenix-admin)",
+            disk_->damage(), life_.awaited());
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
                        "(node_admin::stop_dialling; also from a fixed member list), or "

@@ -302,6 +302,14 @@ private:
     void advance_life();
     /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
     [[nodiscard]] std::string conflict() const;
+
+    /// True while the ordinary objects are loading after damage. The host of a placed shard has evidence of its own.
+    [[nodiscard]] bool awaits_repair() const noexcept {
+        return disk_ && disk_->is_damaged() && is_loading() && !id_.is_placed();
+    }
+
+    /// Names the members that must still supply their data, since this node has lost some; empty if there are none.
+    [[nodiscard]] std::string missing_witnesses();
     void end_loading();
     void end_stopping();
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
@@ -341,6 +349,7 @@ private:
     garbage_collector gc_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
+    read_tracker::poll witnesses_;
     update_log updates_;
     net::event batch_filled_;
     net::event unthrottled_;

@@ -52,4 +52,13 @@ net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at, 
     co_return present;
 }
 
+[[gnu::cold]] net::task<net::file> open_same_file(std::string path, std::uint64_t origin) {
+    net::file file = co_await net::file::open(path, write_existing);
+    if (const std::uint64_t found = file.origin(); origin != 0 && found != 0 && found != origin) {
+        throw std::system_error(std::make_error_code(std::errc::no_such_file_or_directory),
+                                "another file has replaced " + path);
+    }
+    co_return file;
+}
+
 } // namespace phoenix::replication

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 
 namespace phoenix::replication {
 
@@ -21,5 +22,9 @@ inline constexpr net::file_options write_truncated{
 /// zeros in their place. The caller needs checksums to detect this. `from` and `to` must exist until the task ends.
 [[nodiscard]] net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at,
                                                      std::span<std::byte> to);
+
+/// Opens an existing file for writing. Also throws ENOENT if the name has passed to a file with another
+/// net::file::origin(), unless `origin` is 0.
+[[nodiscard]] net::task<net::file> open_same_file(std::string path, std::uint64_t origin);
 
 } // namespace phoenix::replication

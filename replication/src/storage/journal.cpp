@@ -2,12 +2,14 @@
 
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "base/failure.hpp"
 #include "base/options_check.hpp"
+#include "storage/file_io.hpp"
 
 #include <fmt/format.h>
 
@@ -30,6 +32,8 @@ constexpr std::uint32_t lost_generations_max = 64;
 /// timeout of one second.
 constexpr net::nanoseconds stall_min = std::chrono::milliseconds(500);
 
+constexpr net::nanoseconds between_name_checks = std::chrono::seconds(1);
+
 [[nodiscard]] std::size_t size_of(std::span<const std::span<const std::byte>> pieces) noexcept {
     std::size_t sum = 0;
     for (const std::span<const std::byte> each : pieces) {
@@ -47,7 +51,8 @@ journal::journal(net::loop& owner, std::string folder, const journal_options& op
       next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),
       durable_(std::min(before.durable, next_ - 1)), written_(durable_),
       generation_(before.generation + lost_generations_max),
-      segments_(owner, folder_, options, before, next_, [this] { report_progress(); }),
+      length_(before.length.value_or(journal_length())), length_file_(folder_, before.length),
+      segments_(owner, folder_, options, before, next_, length_file_, [this] { report_progress(); }),
       sync_due_(owner, work_), synchronized_(owner.now()) {
     // The last records that were read may exist only in the page cache, and after a failed sync, the kernel would not
     // write them again. So they are copied to a new segment. The old one is never continued: intact records may lie
@@ -74,11 +79,17 @@ journal::~journal() = default;
 // --- Appending.
 
 std::uint64_t journal::append(record_kind kind, std::span<const std::span<const std::byte>> pieces) {
+    if (is_lost_) [[unlikely]] {
+        return next_++;
+    }
     limit_backlog(record_bytes(size_of(pieces)));
     return enqueue(kind, pieces);
 }
 
 std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> payload) {
+    if (is_lost_) [[unlikely]] {
+        return next_++;
+    }
     const std::size_t bytes = record_bytes(payload->size());
     limit_backlog(bytes);
     chunk& to = chunk_for(bytes);
@@ -143,7 +154,7 @@ void journal::begin_segment(std::size_t record) {
     begin.replaces_from = replaces_from_.value_or(next_);
     // Earlier segments are synced before this one is written, except after an interruption or a restart.
     begin.durable = follows_gap_ || replaces_from_ ? durable_ : next_ - 1;
-    begin.generation = ++generation_;
+    begin.generation = begun.generation = ++generation_;
     begin.owner = owner_;
     begin.follows_gap = follows_gap_;
     append_segment_begin(begun.bytes, begin);
@@ -164,7 +175,7 @@ bool journal::has_room(std::size_t bytes) const noexcept {
     // A quarter of the last segment is reserved for changes that cannot be refused, such as those of other nodes.
     const bool is_allocated =
         std::ranges::all_of(queue_, [](const chunk& each) { return each.segment_bytes == 0; });
-    return !is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes);
+    return !is_lost_ && (!is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes));
 }
 
 // --- Waiting.
@@ -182,10 +193,12 @@ net::task<> journal::until_durable(std::uint64_t number) {
         wanted_ = std::max(wanted_, number);
         work_.set();
     }
-    while (durable_ < number) {
-        co_await has_progressed_.wait();
+    while (durable_ < number || is_lost_) {
+        if (!is_lost_) {
+            co_await has_progressed_.wait();
+        }
         // `durable_` later moves past the dropped records, so it cannot tell whether this one was among them.
-        if (interruptions_ != interruptions) {
+        if (interruptions_ != interruptions || is_lost_) {
             throw_error(errc::not_durable,
                         fmt::format("waiting for record {} of the journal in {}, which was interrupted",
                                     number, folder_));
@@ -193,19 +206,10 @@ net::task<> journal::until_durable(std::uint64_t number) {
     }
 }
 
-bool journal::needs_mark() const noexcept {
-    return queue_.empty() && durable_ == last() && last() != marked_ && room_ >= record_header_bytes;
-}
-
-void journal::append_mark() {
-    marked_ = enqueue(record_kind::all_durable, {});
-}
-
-net::task<> journal::finish() {
+[[gnu::cold]] net::task<> journal::finish() {
     co_await until_durable(last());
-    if (needs_mark()) {
-        append_mark();
-        co_await until_durable(last());
+    if (length_.durable > 0) {
+        co_await write_length(2);
     }
 }
 
@@ -217,7 +221,7 @@ void journal::report_progress() {
     }
 }
 
-// --- Writing.
+// --- Running.
 
 net::task<> journal::run() {
     co_await net::with_scope(&journal::run_both, this);
@@ -226,8 +230,87 @@ net::task<> journal::run() {
 net::task<> journal::run_both(net::scope& children, journal* self) {
     children.spawn(self->segments_.run());
     children.spawn(self->watch());
-    co_await self->write();
+    children.spawn(self->write());
+    children.spawn(self->record_lengths());
+    co_await self->watch_names();
 }
+
+[[gnu::cold]] net::task<> journal::watch_names() {
+    std::string reason;
+    while (reason.empty()) {
+        co_await net::sleep_for(between_name_checks);
+        const std::uint32_t generation = file_generation_;
+        try {
+            if (length_file_.exists()) {
+                co_await length_file_.open();
+            }
+            if (file_) {
+                co_await open_same_file(file_->file().path(), file_->file().origin());
+            }
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            // Other errors say nothing about the name. A segment that the journal has left may have been deleted.
+            if ((e.code() == std::errc::no_such_file_or_directory ||
+                 e.code() == std::errc::not_a_directory) &&
+                generation == file_generation_) {
+                reason = e.what();
+            }
+        }
+    }
+    loop_.log(
+        net::log_level::error, journal_component, "directory_lost",
+        fmt::format("{} was deleted, replaced or unmounted, so its disk counts as failed until this process "
+                    "is restarted: {}",
+                    folder_, reason),
+        {{"directory", folder_}, {"reason", reason}});
+    is_lost_ = true;
+    drop_queue();
+}
+
+// --- The length.
+
+void journal::note_start_file() noexcept {
+    if (!std::exchange(length_.has_start_file, true)) {
+        is_length_outdated_ = true;
+        work_.set();
+    }
+}
+
+bool journal::is_idle_with_outdated_length() const noexcept {
+    return is_length_outdated_ && queue_.empty() && durable_ == written_;
+}
+
+void journal::request_length(unsigned copies) noexcept {
+    is_length_outdated_ = false;
+    copies_due_ = std::max(copies_due_, copies);
+    length_due_.set();
+}
+
+[[gnu::cold]] net::task<> journal::record_lengths() {
+    for (bool has_failed = false;;) {
+        co_await length_due_.wait();
+        length_due_.reset();
+        const unsigned copies = std::exchange(copies_due_, 0);
+        const std::string failure = co_await failure_of(write_length(copies));
+        if (!failure.empty() && !has_failed) {
+            loop_.log(net::log_level::warning, journal_component, "journal_length_failed", failure,
+                      {{"directory", folder_}, {"reason", failure}});
+        }
+        has_failed = !failure.empty();
+        if (has_failed) {
+            co_await net::sleep_for(between_name_checks);
+            request_length(copies);
+        }
+    }
+}
+
+[[gnu::cold]] net::task<> journal::write_length(unsigned copies) {
+    journal_length now = length_;
+    now.segments.assign(segments_.used().begin(), segments_.used().end());
+    return length_file_.write(std::move(now), copies);
+}
+
+// --- Writing and syncing.
 
 net::task<> journal::watch() {
     for (;;) {
@@ -262,18 +345,21 @@ net::task<> journal::write() {
     for (;;) {
         co_await work_.wait();
         work_.reset();
-        // A reader tells damage from a torn write by a later record that calls the unreadable one durable. The last
-        // records of an idle journal have no such witness, so their loss would go unnoticed without a mark.
-        if (needs_mark() && net::later(synchronized_, options_.sync_interval) <= loop_.now()) {
-            append_mark();
+        // The last records of an idle journal have no later ones that call them durable. One copy of the length is
+        // enough for them, and keeps a slow writer at two syncs for each write.
+        if (is_idle_with_outdated_length() &&
+            net::later(synchronized_, options_.sync_interval) <= loop_.now()) {
+            synchronized_ = loop_.now();
+            request_length(1);
         }
         const std::string failure = co_await failure_of(write_queue());
         note_operation(net::no_deadline);
         if (!failure.empty()) {
             give_up_segment(failure);
         }
-        sync_due_.set(written_ > durable_ || needs_mark() ? net::later(synchronized_, options_.sync_interval)
-                                                          : net::no_deadline);
+        sync_due_.set(written_ > durable_ || is_idle_with_outdated_length()
+                          ? net::later(synchronized_, options_.sync_interval)
+                          : net::no_deadline);
         check();
     }
 }
@@ -299,6 +385,7 @@ net::task<> journal::write_queue() {
                     co_return; // the queued records were dropped; later records can use this segment
                 }
             }
+            file_generation_ = queue_.front().generation;
         }
         chunk next = std::move(queue_.front());
         queue_.pop_front();
@@ -372,18 +459,36 @@ void journal::note_durable() {
     PHOENIX_ASSERT(durable_ <= written_ && written_ < next_,
                    "durability is never revoked, and covers only records that exist", durable_, written_,
                    next_);
+    if (is_lost_) [[unlikely]] {
+        return;
+    }
     durable_ = written_;
     synchronized_ = loop_.now();
+    // After a restart, the numbers go back while the last records are repeated.
+    if (durable_ >= length_.durable) {
+        length_.durable = durable_;
+        is_length_outdated_ = true;
+        if (std::exchange(length_.generation, file_generation_) != file_generation_) {
+            request_length(2);
+        }
+    }
     repeated_bytes_ = 0;
     segments_.note_durable(durable_);
     report_progress();
 }
 
 void journal::interrupt(const std::string& why) {
+    if (is_lost_) {
+        return;
+    }
     loop_.log(net::log_level::error, journal_component, "journal_interrupted",
               fmt::format("the journal in {} was interrupted, and continues after the next snapshot: {}",
                           folder_, why),
               {{"directory", folder_}, {"reason", why}});
+    drop_queue();
+}
+
+void journal::drop_queue() {
     queue_.clear();
     queued_bytes_ = 0;
     room_ = 0;

@@ -17,6 +17,12 @@
 // since the kernel may have lost data. After an interruption, users must append the dropped data again, or write a
 // snapshot.
 //
+// The journal records its durable length in a file of its own (length_file.hpp): after the first sync of each segment,
+// once it has been idle for a sync interval, and in finish(). No caller of until_durable() waits for that.
+//
+// A sync succeeds even if the file has lost its name. So the journal checks once a second that its paths still lead to
+// its files. If its folder was deleted, replaced or unmounted, it is *lost*: it drops all records from then on.
+//
 // Use it only on the loop's thread.
 #pragma once
 
@@ -27,6 +33,7 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "storage/length_file.hpp"
 #include "storage/segment_pool.hpp"
 #include "storage/segment_writer.hpp"
 
@@ -73,7 +80,7 @@ public:
     journal& operator=(const journal&) = delete;
     ~journal();
 
-    /// Writes records until the task is cancelled.
+    /// Writes records until the task is cancelled, or the journal is lost.
     [[nodiscard]] net::task<> run();
 
     /// Appends a record, whose payload consists of `pieces`. Returns its number.
@@ -100,14 +107,21 @@ public:
     /// Makes all records durable as soon as possible.
     void commit() noexcept;
 
-    /// Waits until a record is durable. Throws errc::not_durable if the journal was interrupted before that.
+    /// Waits until a record is durable. Throws errc::not_durable if the journal was interrupted before that, or
+    /// is lost.
     [[nodiscard]] net::task<> until_durable(std::uint64_t number);
 
-    /// Makes all records durable, and then appends a record_kind::all_durable record. Call it before the process exits.
-    /// Throws like until_durable().
+    /// Makes all records durable, and then records the length. Call it before the process exits. Throws like
+    /// until_durable(), and the errors of net::file.
     [[nodiscard]] net::task<> finish();
 
-    /// False if records of `bytes` bytes might not become durable soon because the disk is full.
+    /// Sets journal_length::has_start_file. Call it once that file is durable.
+    void note_start_file() noexcept;
+
+    /// True if the journal's files have lost their names. This also counts as an interruption, and it never ends.
+    [[nodiscard]] bool is_lost() const noexcept { return is_lost_; }
+
+    /// False if records of `bytes` bytes might not become durable soon because the disk is full, or the journal lost.
     [[nodiscard]] bool has_room(std::size_t bytes) const noexcept;
 
     /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
@@ -154,6 +168,7 @@ private:
         std::uint64_t last = 0;
         /// The size of the segment that this chunk begins; 0 if it continues the current one.
         std::uint64_t segment_bytes = 0;
+        std::uint32_t generation = 0;
         /// If not null, the chunk ends with a large record after `bytes`: `large_head` and this payload.
         std::unique_ptr<large_payload> large;
         record_head large_head;
@@ -171,9 +186,14 @@ private:
     void note_operation(net::monotonic_time began);
     /// Marks all records written so far as durable.
     void note_durable();
-    /// True if the last record is durable, but no `all_durable` record says so yet.
-    [[nodiscard]] bool needs_mark() const noexcept;
-    void append_mark();
+    /// True if nothing waits to be written or synced, but the recorded length is outdated.
+    [[nodiscard]] bool is_idle_with_outdated_length() const noexcept;
+    void request_length(unsigned copies) noexcept;
+    [[nodiscard]] net::task<> record_lengths();
+    [[nodiscard]] net::task<> write_length(unsigned copies);
+    /// Returns once the journal is lost.
+    [[nodiscard]] net::task<> watch_names();
+    void drop_queue();
     /// Interrupts the journal if the backlog has no room for a record of `bytes` bytes.
     void limit_backlog(std::size_t bytes);
     /// Returns the chunk for the next record, which has `bytes` bytes.
@@ -197,8 +217,6 @@ private:
     std::uint64_t next_;
     std::uint64_t durable_;
     std::uint64_t written_;
-    /// The number of the last record of kind `all_durable`.
-    std::uint64_t marked_ = 0;
     std::uint64_t interruptions_ = 0;
     std::uint64_t overflows_ = 0;
     /// The number of the last record that must become durable without delay.
@@ -219,8 +237,19 @@ private:
     /// Free space in the segment of the last chunk, in bytes.
     std::uint64_t room_ = 0;
 
-    /// The current segment.
+    /// The current segment, and its generation.
     std::optional<segment_writer> file_;
+    std::uint32_t file_generation_ = 0;
+    bool is_lost_ = false;
+
+    /// The length that is durable now, which never decreases. Its list of segments is not kept up to date.
+    journal_length length_;
+    /// True if `length_` has changed since the last request_length().
+    bool is_length_outdated_ = false;
+    /// The number of copies that record_lengths() has to write.
+    unsigned copies_due_ = 0;
+    net::event length_due_;
+    length_file length_file_;
     segment_pool segments_;
     /// Set when there is something to write or sync.
     net::event work_;

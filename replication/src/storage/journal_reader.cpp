@@ -5,6 +5,7 @@
 
 #include "base/yield_timed.hpp"
 #include "storage/file_io.hpp"
+#include "storage/length_file.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -40,6 +41,11 @@ struct segment_file {
     /// False if the segment repeats records of earlier segments, and these copies might not be durable.
     bool is_durable = true;
 };
+
+/// Returns the last record that the file `length` vouches for in this segment; 0 if it names another segment.
+[[nodiscard]] std::uint64_t recorded_end(const journal_content& found, const segment_begin& of) noexcept {
+    return found.length && found.length->generation == of.generation ? found.length->durable : 0;
+}
 
 /// Returns the first `bytes` of a file, or all if there are fewer.
 [[nodiscard]] net::task<std::vector<std::byte>> read_file(const net::file& from, std::uint64_t bytes) {
@@ -96,21 +102,6 @@ struct segment_file {
     return std::nullopt;
 }
 
-/// True if the first record of a segment was written completely, but nothing in the segment can be read.
-[[nodiscard]] bool is_unreadable(std::span<const std::byte> content, journal_series series) noexcept {
-    if (!has_begin(content)) {
-        return false;
-    }
-    const std::size_t end = end_of_records(content);
-    for (std::size_t at = 0; at < end; at += 8) {
-        const std::optional<record> each = read_record(content, at);
-        if (each && !is_foreign(each->generation, series)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /// Sorts the segments. Moves a segment to `free` if later segments have replaced all of its records.
 void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& free) {
     // Neither names nor record numbers give the order: files are reused, and a restart repeats numbers.
@@ -149,7 +140,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
         const segment_begin begin = all[latest].begin;
         const bool repeats =
             begin.first < begin.replaces_from && begin.replaces_from != segment_walk::no_limit;
-        bool is_durable = durable + 1 >= begin.replaces_from;
+        bool is_durable = std::max(durable, recorded_end(found, begin)) + 1 >= begin.replaces_from;
         bool is_complete = !repeats || is_durable;
         if (!is_complete) {
             is_complete = co_await has_records_until(all[latest], begin.replaces_from, &is_durable);
@@ -193,7 +184,16 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
     std::vector<segment_file> all;
     // An earlier process may have ended before the names of its last files were durable.
     co_await net::sync_directory(folder);
+    // A running journal only gets longer, and creates the file `length` before its first segment. So that file is read
+    // before the segments, and once more if it was not there yet.
+    found.length = co_await read_length(folder);
     const std::vector<std::string> names = co_await net::list_directory(folder);
+    if (!found.length) {
+        found.length = co_await read_length(folder);
+    }
+    if (found.length && is_foreign(found.length->generation, series)) {
+        found.length.reset();
+    }
     for (const std::string& name : names) {
         if (!is_segment_name(name)) {
             continue;
@@ -203,22 +203,17 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
         const std::uint64_t bytes = co_await opened.size();
         const std::vector<std::byte> head = co_await read_file(opened, segment_begin_bytes);
         std::optional<segment_begin> begin = read_segment_begin(head);
-        bool has_failed = false;
         // A file without a first record is usually a free one. But if only that record is damaged, treating the file as
         // free would overwrite durable records, and hide their loss. A record of the node's other journal is such
         // damage, too: the disk has misdirected a write.
         if (!begin || is_foreign(begin->generation, series)) {
             const std::vector<std::byte> whole = co_await read_unless_blank(opened, bytes);
             begin = find_damaged_begin(whole, from, series);
-            has_failed = !begin && is_unreadable(whole, series);
-            if (has_failed) {
-                found.damaged.push_back({from, from});
-            }
         }
         if (begin) {
             all.push_back({{path, bytes, begin->first}, *begin});
         } else {
-            found.free.push_back({path, bytes, 0, has_failed});
+            found.free.push_back({path, bytes});
         }
     }
     for (const segment_file& each : all) {
@@ -227,7 +222,8 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
             found.owner = each.begin.owner;
         }
     }
-    found.generation = std::max(found.generation, first_generation(series));
+    found.generation =
+        std::max({found.generation, first_generation(series), found.length ? found.length->generation : 0});
     put_in_order(all, found.free);
     co_await remove_repeated(all, found);
     co_return all;
@@ -306,6 +302,42 @@ void add_damage(const segment_walk& walk, std::uint64_t from, journal_content& f
     }
 }
 
+/// Adds the files among `segments` that should have damaged records to journal_content::damaged_files.
+[[gnu::cold]] void name_damaged(const std::vector<journal_file>& segments, journal_content& found) {
+    for (auto each = segments.begin(); each != segments.end(); ++each) {
+        const auto is_affected = [&](const record_range& lost) {
+            return each->first <= lost.last && (each + 1 == segments.end() || lost.first < each[1].first);
+        };
+        if (std::ranges::none_of(found.damaged, is_affected)) {
+            continue;
+        }
+        found.damaged_files += (found.damaged_files.empty() ? "" : ", ") + each->path;
+        for (journal_file& unread : found.free) {
+            unread.has_failed = unread.has_failed || unread.path == each->path;
+        }
+    }
+}
+
+/// Compares the records that were found with the journal's recorded length, and names the damaged files.
+[[gnu::cold]] void check_length(const std::string& folder, std::uint64_t from, journal_content& found) {
+    if (!found.length) {
+        if (from > 1 || !found.used.empty() || !found.free.empty()) {
+            // Any number of further records may have been durable.
+            found.damaged.push_back({found.next, found.next});
+            found.damaged_files = length_path(folder);
+        }
+        return;
+    }
+    if (found.next <= found.length->durable) {
+        found.damaged.push_back({found.next, found.length->durable});
+        found.next = found.length->durable + 1;
+    }
+    name_damaged(found.length->segments, found);
+    if (!found.damaged.empty() && found.damaged_files.empty()) {
+        found.damaged_files = folder + "/segment-*";
+    }
+}
+
 } // namespace
 
 bool is_segment_name(std::string_view name) noexcept {
@@ -358,14 +390,16 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                                         std::function<net::task<>()> pause, journal_series series) {
     journal_content found;
     const std::vector<segment_file> all = co_await find_segments(folder, from, series, found);
-    tail_keeper tail(from - 1, all.empty() ? nullptr : &all.back());
+    tail_keeper tail(std::max(from - 1, found.length ? found.length->durable : 0),
+                     all.empty() ? nullptr : &all.back());
     found.next = from;
     for (std::size_t index = 0; index < all.size(); ++index) {
         const segment_begin& begin = all[index].begin;
         const segment_begin* const next_begin = index + 1 < all.size() ? &all[index + 1].begin : nullptr;
         const std::uint64_t limit =
             next_begin != nullptr ? next_begin->replaces_from : segment_walk::no_limit;
-        const std::uint64_t durable = next_begin != nullptr ? next_begin->durable : 0;
+        const std::uint64_t durable =
+            std::max(next_begin != nullptr ? next_begin->durable : 0, recorded_end(found, begin));
         if (limit <= from) {
             // All records of this segment are also in a snapshot or in the next segment.
             // The file is not free while the copies may exist only in the page cache: a loss of power after its reuse
@@ -406,6 +440,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
         add_damage(walk, from, found);
         found.next = std::max(found.next, walk.expected());
     }
+    check_length(folder, from, found);
     tail.move_to(found);
     if (!found.tail.empty() && found.is_tail_contiguous &&
         found.next - found.tail.size() == all.back().begin.first) {

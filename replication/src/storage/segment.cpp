@@ -12,11 +12,8 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t format = 8;
+constexpr std::uint32_t format = 9;
 constexpr std::size_t alignment = 8;
-
-/// The last bytes of a segment's first record. None of them is zero, whereas a new file contains only zeros.
-constexpr std::uint64_t end_mark = 0x50'48'4F'45'4E'49'58'21;
 
 /// The payload of a segment's first record.
 struct begin_payload {
@@ -28,7 +25,6 @@ struct begin_payload {
     std::uint64_t replaces_from;
     std::uint64_t durable;
     std::uint64_t cluster;
-    std::uint64_t end;
 };
 
 static_assert(record_bytes(sizeof(begin_payload)) == segment_begin_bytes);
@@ -38,7 +34,7 @@ static_assert(record_bytes(sizeof(begin_payload)) == segment_begin_bytes);
 void append_segment_begin(std::vector<std::byte>& to, const segment_begin& begin) {
     const begin_payload payload{format,           begin.follows_gap ? 1U : 0U, 0,
                                 begin.owner.node, begin.owner.incarnation,     begin.replaces_from,
-                                begin.durable,    begin.owner.cluster,         end_mark};
+                                begin.durable,    begin.owner.cluster};
     append_record(to, {record_kind::segment_begin, begin.first, 0, begin.generation},
                   std::as_bytes(std::span(&payload, 1)));
 }
@@ -51,15 +47,6 @@ std::size_t end_of_records(std::span<const std::byte> segment) noexcept {
         end -= unused.size();
     }
     return end;
-}
-
-bool has_begin(std::span<const std::byte> segment) noexcept {
-    if (segment.size() < segment_begin_bytes) {
-        return false;
-    }
-    std::uint64_t found = 0;
-    std::memcpy(&found, segment.data() + segment_begin_bytes - sizeof(found), sizeof(found));
-    return found == end_mark;
 }
 
 std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segment) {

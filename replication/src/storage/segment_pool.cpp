@@ -47,9 +47,10 @@ constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 } // namespace
 
 segment_pool::segment_pool(net::loop& owner, std::string folder, const journal_options& options,
-                           const journal_content& before, std::uint64_t first, std::function<void()> changed)
-    : loop_(owner), folder_(std::move(folder)), options_(options), changed_(std::move(changed)),
-      used_(before.used.begin(), before.used.end()), free_(before.free),
+                           const journal_content& before, std::uint64_t first, length_file& length,
+                           std::function<void()> changed)
+    : loop_(owner), folder_(std::move(folder)), options_(options), length_(length),
+      changed_(std::move(changed)), used_(before.used.begin(), before.used.end()), free_(before.free),
       repeated_(before.repeated.begin(), before.repeated.end()),
       repeated_until_(before.next - 1 + (before.is_tail_contiguous ? 0 : before.tail.size())),
       files_made_(last_segment_number(before)) {
@@ -294,6 +295,8 @@ net::task<> segment_pool::delete_unwanted() {
 }
 
 net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
+    // A reader takes a segment without this file for damage.
+    co_await length_.create();
     journal_file made{fmt::format("{}/segment-{}", folder_, ++files_made_), bytes};
     net::file_options options = write_or_create;
     options.creation = net::file_creation::must_be_new;

@@ -1,6 +1,6 @@
 // The segment files of a journal: those with records, and free ones for later records.
 //
-//   segment_pool segments(loop, folder, options, before, first, [] { ... });
+//   segment_pool segments(loop, folder, options, before, first, length, [] { ... });
 //   children.spawn(segments.run());
 //   auto next = co_await segments.enter(bytes, number);         // the records from this number on go to this file
 //   segments.forget_before(number);                             // and earlier records are no longer needed
@@ -14,6 +14,7 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "storage/length_file.hpp"
 #include "storage/segment_writer.hpp"
 
 #include <cstddef>
@@ -29,10 +30,11 @@ namespace phoenix::replication {
 class segment_pool {
 public:
     /// Takes over the files that read_journal() has found. `first` is the number of the first old record that the
-    /// journal appends again. `owner` must outlive the pool. `changed` is called when is_full() may have changed.
-    /// Throws errc::invalid_options.
+    /// journal appends again. `owner` and `length` must outlive the pool. `changed` is called when is_full() may have
+    /// changed. Throws errc::invalid_options.
     segment_pool(net::loop& owner, std::string folder, const journal_options& options,
-                 const journal_content& before, std::uint64_t first, std::function<void()> changed);
+                 const journal_content& before, std::uint64_t first, length_file& length,
+                 std::function<void()> changed);
 
     segment_pool(const segment_pool&) = delete;
     segment_pool& operator=(const segment_pool&) = delete;
@@ -83,6 +85,9 @@ public:
     /// Sets whether enter() may take the reserved file.
     void use_reserve(bool may) noexcept;
 
+    /// The files with records, in the order of the records.
+    [[nodiscard]] const std::deque<journal_file>& used() const noexcept { return used_; }
+
     /// Size of the files with records, in bytes.
     [[nodiscard]] std::uint64_t bytes() const noexcept;
 
@@ -116,6 +121,7 @@ private:
     std::uint64_t next_bytes_ = 0;
     std::uint64_t growth_limit_ = options_.segment_bytes;
     bool is_growing_ = false;
+    length_file& length_;
     std::function<void()> changed_;
 
     /// Files with records. The last one is written to.

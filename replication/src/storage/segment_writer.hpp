@@ -35,6 +35,8 @@ public:
 
     [[nodiscard]] std::uint64_t capacity() const noexcept { return capacity_; }
 
+    [[nodiscard]] const net::file& file() const noexcept { return file_; }
+
     /// `bytes` must fit into the capacity, and live until the await returns.
     [[nodiscard]] net::task<> append(std::span<const std::byte> bytes);
 

@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_member_whose_state_differs_joins_again) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_groups_takes_no_space_for_a_log) {
     service_lab here({.nodes = 1, .is_bootstrapped = false});
-    BOOST_TEST(files_in(here.copy_disk(1), "") == (texts{"disk", "lock"}));
+    BOOST_TEST(files_in(here.copy_disk(1), "") == (texts{"disk", "length", "lock"}));
 }
 
 BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_shared_log_is_truncated) {

@@ -1,4 +1,5 @@
 // A journal keeps its records through crashes, power failures, full disks and damaged files.
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/world.hpp>
@@ -6,6 +7,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "../../net/temporary_folder.hpp"
 #include "storage/journal.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -14,6 +16,7 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <string>
@@ -183,6 +186,11 @@ net::task<> append_slowly(journal& log, int count) {
     }
 }
 
+net::task<> append_slowly_and_rest(journal& log) {
+    co_await append_slowly(log, 2);
+    co_await net::sleep_for(1min);
+}
+
 net::task<> drop_large_record_on_full_disk(journal& log, journal_lab* here) {
     net::sim::disk_plan full;
     full.capacity_bytes = 1;
@@ -226,6 +234,21 @@ net::task<> commit_one_by_one(journal& log, texts all) {
     for (const std::string& each : all) {
         co_await log.until_durable(append(log, each));
     }
+}
+
+net::task<> commit_and_finish(journal& log, texts all) {
+    co_await commit_one_by_one(log, std::move(all));
+    co_await log.finish();
+}
+
+/// Replaces the folder of a journal by a copy, and waits until the journal has noticed that.
+net::task<> replace_by_copy(net::scope& children, journal* log, std::string folder) {
+    children.spawn(log->run());
+    append(*log, "one");
+    co_await log->finish();
+    std::filesystem::rename(folder, folder + ".old");
+    std::filesystem::copy(folder + ".old", folder);
+    co_await children.join();
 }
 
 net::task<> read_first_segment(std::vector<std::byte>* content) {
@@ -295,6 +318,56 @@ BOOST_AUTO_TEST_CASE(durable_records_survive_a_loss_of_power) {
     BOOST_TEST(here.content.next == 4U);
     BOOST_TEST(here.content.damaged.empty());
     BOOST_TEST(here.content.owner.incarnation == 7U);
+}
+
+BOOST_AUTO_TEST_CASE(a_cut_tail_is_damage_after_a_stop_even_if_one_copy_of_the_length_is_lost) {
+    using kind = net::sim::file_damage::kind;
+    for (const std::uint64_t lost_copy : {0, 4096}) {
+        journal_lab here;
+        here.start([](journal& log) { return commit_and_finish(log, {"one", "two", "three"}); });
+        here.all.damage_file(here.machine(), {"/length", kind::zeroed, lost_copy});
+        BOOST_TEST(here.read().size() == 3U);
+        BOOST_TEST(here.content.damaged.empty());
+        here.all.damage_file(here.machine(),
+                             {"/segment-1", kind::cut, segment_begin_bytes + 2 * record_bytes(3)});
+        BOOST_TEST(here.read().size() == 2U);
+        BOOST_TEST((here.content.damaged == std::vector<record_range>{{3, 3}}));
+        BOOST_TEST(here.content.damaged_files == "//segment-1");
+        BOOST_TEST(here.content.next == 4U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_loss_of_the_newest_segment_is_damage_after_a_crash) {
+    journal_lab here;
+    here.start([](journal& log) { return append_slowly(log, 5); });
+    here.lose_power();
+    here.read();
+    const std::string newest = here.content.used.back().path;
+    here.all.damage_file(here.machine(), {newest});
+    BOOST_TEST(here.read().size() == 3U);
+    BOOST_TEST(here.content.damaged_files == newest);
+}
+
+BOOST_AUTO_TEST_CASE(an_idle_journal_records_its_length_even_on_a_full_disk) {
+    journal_lab here;
+    here.append_durably({"one"});
+    here.all.change_disk(here.machine(), {.capacity_bytes = 1});
+    here.start([](journal& log) { return append_slowly_and_rest(log); });
+    here.all.run_for(2s);
+    here.lose_power();
+    BOOST_TEST(here.read().size() == 3U);
+    BOOST_TEST(here.content.length.value().durable == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_journal_is_lost_if_a_copy_replaces_its_folder) {
+    const net::testing::temporary_folder parent;
+    const std::string folder = parent / "journal";
+    std::filesystem::create_directory(folder);
+    net::loop here(net::sim::node::silent());
+    journal log(here, folder, {.segment_bytes = 4096}, {9, 1, 7}, {}, {});
+    here.run(net::with_deadline(net::with_scope(&replace_by_copy, &log, folder), 1min));
+    BOOST_TEST(log.is_lost());
+    BOOST_CHECK_THROW(here.run(log.until_durable(append(log, "two"))), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(segments_follow_each_other_and_are_reused) {

@@ -207,10 +207,8 @@ net::task<> group_runner::finish_log() {
             co_await net::with_deadline(log_->finish(), finish_max);
         }
     } catch (const std::system_error& e) {
-        // These errors are ignored, since everything that was acknowledged is durable on a majority.
-        if (e.code() != net::errc::timed_out && e.code() != errc::not_durable) {
-            throw;
-        }
+        // The disk's errors are ignored, since everything that was acknowledged is durable on a majority.
+        rethrow_if_canceled(e);
     }
 }
 

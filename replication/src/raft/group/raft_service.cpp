@@ -21,6 +21,7 @@
 #include "raft/group/survey.hpp"
 #include "raft/log/disk_id.hpp"
 #include "raft/raft_component.hpp"
+#include "storage/length_file.hpp"
 
 #include <fmt/format.h>
 
@@ -85,6 +86,20 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
         }
         doubt = e.what();
     }
+    // The length is older than the id. Otherwise, a directory that has lost all other files would pass as an unused one.
+    const journal_length no_records;
+    if (doubt.empty() && !content.journal.length && disk) {
+        doubt = length_path(folder) + " is missing or cannot be read";
+    } else if (doubt.empty() && !content.journal.length) {
+        co_await replace_length(folder, no_records);
+        content.journal.length = no_records;
+    } else if (!disk && !content.groups.empty()) {
+        with->loop.log(
+            net::log_level::warning, raft_component, "raft_id_lost",
+            folder + "/disk is missing, unreadable or a copy, so this node has no vote in its Raft groups "
+                     "until their leaders admit it again",
+            {{"directory", folder}});
+    }
     if (!disk || !doubt.empty()) {
         // The new id is written before the files are renamed: a node without its old data must not vote as the old
         // member.
@@ -99,6 +114,7 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
                         folder, aside, doubt),
             {{"reason", doubt}});
         co_await set_aside(folder, aside, *disk % 1'000'000);
+        co_await replace_length(folder, no_records);
         content = co_await read_directory(folder);
     }
     const bool has_copy = co_await has_contradicted_files(folder);

@@ -7,12 +7,14 @@
 #include "raft/log/log_record.hpp"
 #include "raft/log/record_file.hpp"
 #include "raft/log/snapshot_stream.hpp"
+#include "storage/length_file.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <exception>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -117,9 +119,8 @@ constexpr std::string_view checkpoint_name = "checkpoint";
     co_return discarded;
 }
 
-} // namespace
-
-net::task<directory_content> read_directory(std::string folder) {
+/// Sets `*reading` to the path of each file before it reads that file.
+[[nodiscard]] net::task<directory_content> read_files(std::string folder, std::string* reading) {
     directory_content found;
     std::uint64_t first_record = 1;
     const std::vector<std::string> names = co_await net::list_directory(folder);
@@ -127,6 +128,7 @@ net::task<directory_content> read_directory(std::string folder) {
         if (const std::optional<group_file> file = group_file::parse(name)) {
             found.files.push_back(*file);
         } else if (name == checkpoint_name) {
+            *reading = checkpoint_path(folder);
             first_record = co_await read_checkpoint_file(folder);
             found.has_checkpoint = true;
         } else if (name.starts_with(damaged_prefix)) {
@@ -142,6 +144,7 @@ net::task<directory_content> read_directory(std::string folder) {
     std::set<std::uint64_t> discarded = co_await remove_discarded(folder, &found.files);
     log_replay replay(std::move(discarded));
     for (const group_file& each : found.files) {
+        *reading = each.path_in(folder);
         if (each.what == group_file::kind::snapshot) {
             snapshot_point point = co_await verify_snapshot(each.path_in(folder));
             replay.add_snapshot(each.group, std::move(point));
@@ -154,23 +157,52 @@ net::task<directory_content> read_directory(std::string folder) {
             found.promises.emplace(each.group, std::move(first));
         }
     }
+    *reading = folder;
+    // A record may contradict the replayed ones only because earlier records are missing, which is the better message.
+    std::exception_ptr contradiction;
     const auto visit = [&](const record& each) {
-        if (each.kind == log_record_kind) {
-            replay.take(each.payload);
-            found.journal_bytes += each.payload.size();
+        try {
+            if (each.kind == log_record_kind && !contradiction) {
+                replay.take(each.payload);
+                found.journal_bytes += each.payload.size();
+            }
+        } catch (const std::system_error&) {
+            contradiction = std::current_exception();
         }
     };
     // The first series is that of the node's objects.
     found.journal = co_await read_journal(folder, first_record, visit, nullptr, journal_series::second);
-    // The checkpoint file refers to records of the journal, and is written only after they are durable.
-    const bool lacks_checkpoint = found.has_checkpoint && found.journal.next <= first_record;
+    std::string lost = found.journal.damaged_files;
+    if (!found.has_checkpoint && found.journal.length && found.journal.length->has_start_file) {
+        lost = checkpoint_path(folder);
+    } else if (lost.empty() && found.has_checkpoint && found.journal.next <= first_record) {
+        // The checkpoint file refers to records of the journal, and is written only after they are durable.
+        lost = folder + "/segment-*";
+    }
     // The readable rest is of no use: any lost record may have held a vote, or entries that this member has
     // acknowledged. The node must join its groups as a new member instead.
-    if (!found.journal.damaged.empty() || lacks_checkpoint) {
-        throw_error(errc::unreadable_data, "reading the write-ahead log in " + folder);
+    if (!lost.empty()) {
+        throw_error(errc::unreadable_data, "all or a part of " + lost + " is missing or cannot be read");
+    }
+    if (contradiction) {
+        std::rethrow_exception(contradiction);
     }
     found.groups = replay.finish();
     co_return found;
+}
+
+} // namespace
+
+net::task<directory_content> read_directory(std::string folder) {
+    std::string reading = folder;
+    try {
+        co_return co_await read_files(folder, &reading);
+    } catch (const std::system_error& e) {
+        if (!is_damage(e)) {
+            throw;
+        }
+        throw_error(errc::unreadable_data, "in " + reading + ": " + e.what());
+    }
 }
 
 bool is_damage(const std::system_error& error) noexcept {
@@ -201,7 +233,8 @@ net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t
     const std::string prefix = fmt::format("{}/{}{}-", folder, reason, number);
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
-        if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {
+        if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name ||
+            name == length_name) {
             co_await net::rename_file(folder + "/" + name, prefix + name);
         }
     }

@@ -3,6 +3,7 @@
 //   lock             locked by the process that uses the directory
 //   disk             the id of the directory (disk_id.hpp)
 //   segment-N        the write-ahead log that all groups share (storage/journal.hpp)
+//   length           how long that log was (storage/length_file.hpp); it is created before the id
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file)
 //   promise-GROUP    the first configuration of a group, as this node has promised it to the other initial members
@@ -71,8 +72,8 @@ struct directory_content {
     bool has_damaged_files = false;
 };
 
-/// Reads and verifies all files. Throws errc::unreadable_data or crdt::decode_error if one is damaged or missing, and
-/// the errors of read_journal().
+/// Reads and verifies all files. Throws errc::unreadable_data, which names the file, if one is damaged or missing. Also
+/// throws the errors of read_journal().
 [[nodiscard]] net::task<directory_content> read_directory(std::string folder);
 
 /// True if an error of read_directory() means that data is damaged or missing.

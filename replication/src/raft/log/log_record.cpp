@@ -61,12 +61,12 @@ void take_checkpoint(saved_state& log, const log_record& head) {
     // Without these checks, a lost file would look like a shorter log, and the member would vote as if it had never
     // acknowledged the missing entries.
     if (head.snapshot->index > log.snapshot.index) {
-        throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing",
-                                                       head.snapshot->index.value));
+        throw_error(errc::unreadable_data, fmt::format("the file snapshot-{:016x}, at entry {}, is missing",
+                                                       head.group, head.snapshot->index.value));
     }
     if (head.previous > log.snapshot.index && !has_entry(log, head.previous, head.previous_term)) {
-        throw_error(errc::unreadable_data,
-                    fmt::format("the log of a Raft group ends before entry {}", head.previous.value));
+        throw_error(errc::unreadable_data, fmt::format("the files entries-{:016x}-* end before entry {}",
+                                                       head.group, head.previous.value));
     }
     if (log.snapshot.index == log_index()) {
         log.snapshot = *head.snapshot; // the bootstrap members, which no snapshot file contains

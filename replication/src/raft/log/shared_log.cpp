@@ -46,9 +46,6 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
         checkpoint_due_.set();
         is_used_.set();
     }
-    if (!before.has_checkpoint) {
-        checkpoint_due_.set(); // without a checkpoint file, a lost journal would look like an unused one
-    }
     if (journal_.last() > 0) {
         is_used_.set();
     }
@@ -168,6 +165,7 @@ net::task<> shared_log::checkpoint() {
     PHOENIX_ASSERT(first <= durable() + 1, "a checkpoint replaces earlier records only once it is durable",
                    first, durable());
     co_await write_checkpoint_file(folder_, first);
+    journal_.note_start_file();
     // A restart no longer reads the records of discarded groups, so the marks that void them can go.
     if (!is_purged_.is_set()) {
         co_await remove_discard_marks();

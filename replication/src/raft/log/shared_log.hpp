@@ -70,14 +70,14 @@ public:
     /// The number of the last durable record.
     [[nodiscard]] std::uint64_t durable() const noexcept { return journal_.durable(); }
 
-    /// True after a failed write or sync. Records that were not yet durable are lost.
+    /// True after a failed write or sync, and once the directory is gone. Records that were not yet durable are lost.
     [[nodiscard]] bool has_failed() const noexcept { return journal_.interruptions() > 0; }
 
     /// Waits until all records are durable, including those of the previous process, which may exist only in the page
     /// cache. Throws errc::not_durable.
     [[nodiscard]] net::task<> flush() { return journal_.until_durable(journal_.last()); }
 
-    /// Like flush(), but also marks the end of the log, so that damage to its last records is noticed.
+    /// Like flush(), but also records the length of the log, so that the loss of its last records is noticed.
     [[nodiscard]] net::task<> finish() { return journal_.finish(); }
 
 private:

@@ -71,6 +71,26 @@ void read_tracker::ask_linked(poll& read) {
     }
 }
 
+[[gnu::cold]] std::optional<std::vector<node_id>> read_tracker::find_missing_witnesses(poll& read) {
+    acknowledgements found = count(read);
+    // A write may have been confirmed by this node and any half of the members. With three members, that takes both
+    // of the others: the one that answers first may be the one that never got the write.
+    if (found.others > 0 && 2 * found.others >= found.nodes.size() + found.missing.size()) {
+        return std::nullopt;
+    }
+    ask_linked(read);
+    const ack_exchange& acks = delta_.acks();
+    std::erase(found.missing, delta_.self().node);
+    const auto is_distant = [&acks](node_id node) {
+        const known_peer* const peer = acks.peers().find(node);
+        return peer != nullptr && !peer->is_retired && !acks.neighbours().is_linked(node);
+    };
+    if (read.barrier == 0 && std::ranges::any_of(found.missing, is_distant)) {
+        read.barrier = barriers_.ask();
+    }
+    return std::move(found.missing);
+}
+
 void read_tracker::ask(poll& read, consistency_level wanted) {
     const ack_exchange& acks = delta_.acks();
     ask_linked(read);

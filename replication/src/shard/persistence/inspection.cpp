@@ -11,6 +11,7 @@
 #include "shard/persistence/recovery.hpp"
 #include "shard/persistence/snapshot.hpp"
 #include "storage/file_io.hpp"
+#include "storage/length_file.hpp"
 
 #include <fmt/format.h>
 
@@ -181,9 +182,13 @@ private:
     co_await file.write_at(0, segment);
     co_await file.sync_data();
     // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
-    co_await net::rename_file(directory + "/repaired",
-                              fmt::format("{}/segment-{}", directory, last_segment_number(found) + 1));
+    const journal_file made{fmt::format("{}/segment-{}", directory, last_segment_number(found) + 1),
+                            segment.size(), begin.first};
+    co_await net::rename_file(directory + "/repaired", made.path);
     co_await net::sync_directory(directory);
+    journal_length length{.durable = first - 1, .generation = begin.generation};
+    length.segments.push_back(made);
+    co_await replace_length(directory, std::move(length));
     for (const journal_file& each : found.used) {
         co_await set_aside(each.path);
     }
@@ -272,6 +277,7 @@ private:
     }
     if (const std::uint64_t end = stored.end_of_snapshots(); found.journal.next < end) {
         found.journal.damaged.push_back({found.journal.next, end - 1});
+        found.journal.damaged_files = directory + "/segment-*";
     }
     found.is_manifest_intact = !stored.remove_superseded() && !stored.is_lost;
     for (const auto& each : stored.copies) {
@@ -287,8 +293,8 @@ private:
 }
 
 [[nodiscard]] std::string describe_content(const record& each) {
-    if (each.kind == record_kind::all_durable) {
-        return "all earlier records are on disk";
+    if (each.kind == snapshot_record) {
+        return fmt::format("snapshot {} is complete", crdt::byte_reader(each.payload).read_fixed64());
     }
     if (each.kind == held_record) {
         return "the batches that other members hold";
@@ -357,6 +363,10 @@ net::task<directory_report> repair_directory(std::string directory) {
         }
     };
     directory_report found = co_await inspect_once(directory, stored, keep);
+    // The journal must no longer name a lost snapshot, either.
+    const bool rewrites_journal =
+        !found.journal.damaged.empty() ||
+        std::ranges::any_of(stored.copies, [](const auto& each) { return each.second.has_lost_snapshot(); });
     auto placed = found.shards.begin();
     for (auto& each : stored.copies) {
         stored_copy& copy = each.second;
@@ -365,7 +375,7 @@ net::task<directory_report> repair_directory(std::string directory) {
             copy.snapshot_id = copy.head ? copy.head->id + 1 : 0;
         }
     }
-    if (!found.journal.damaged.empty()) {
+    if (rewrites_journal) {
         // The records get new numbers, which no snapshot may seem to cover.
         stored.first_record = stored.end_of_snapshots();
         journal_content before = found.journal;

@@ -6,6 +6,7 @@
 
 #include "shard/persistence/snapshot.hpp"
 #include "storage/file_io.hpp"
+#include "storage/length_file.hpp"
 
 #include <fmt/format.h>
 
@@ -123,7 +124,14 @@ stored_copy* manifest::find(const copy_tag& tag) {
 
 stored_copy* manifest::route(record& tagged) {
     stored_copy* const copy = find(take_tag(tagged));
-    return copy != nullptr && tagged.number >= copy->next_record() ? copy : nullptr;
+    if (copy == nullptr || tagged.number < copy->next_record()) {
+        return nullptr;
+    }
+    if (tagged.kind == snapshot_record) {
+        copy->snapshot_id = std::max(copy->snapshot_id, crdt::byte_reader(tagged.payload).read_fixed64());
+        return nullptr;
+    }
+    return copy;
 }
 
 bool manifest::remove_superseded() {
@@ -200,11 +208,13 @@ manifest manifest::decode(std::span<const std::byte> encoded) {
 }
 
 net::task<manifest> read_manifest(std::string directory) {
-    // A running node writes its first manifest before any further snapshot, so the snapshots are looked up first.
+    // A running node writes its first manifest before any further snapshot, so the manifest is looked up last.
     const std::optional<snapshot_head> ordinary = co_await find_snapshot(directory);
     const std::vector<std::string> files = co_await net::list_directory(directory);
+    const std::optional<journal_length> length = co_await read_length(directory);
     const std::string own_path = fmt::format("{}/{}", directory, manifest_name);
     manifest found = co_await read_manifest_file(own_path);
+    found.is_lost = found.is_lost || (!found.has_file && length && length->has_start_file);
     found.copies[0].head = ordinary;
     for (const std::string& name : files) {
         if (!name.starts_with(shard_file_prefix)) {

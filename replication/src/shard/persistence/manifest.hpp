@@ -64,6 +64,10 @@ struct copy_tag {
 /// The last record of a dropped copy, without a payload. It matters only if the manifest is lost.
 inline constexpr auto dropped_record = record_kind{9};
 
+/// Follows each complete snapshot of a copy, and has its id (u64) as the payload. A snapshot may be the only file with
+/// the objects of a state transfer, so its loss must be noticed even before a manifest lists it.
+inline constexpr auto snapshot_record = record_kind{10};
+
 inline constexpr std::string_view manifest_name = "manifest";
 inline constexpr std::string_view shard_file_prefix = "shard-";
 
@@ -103,6 +107,7 @@ struct manifest {
     /// Returns null if the copy was dropped. Adds a copy that is younger than the manifest.
     [[nodiscard]] stored_copy* find(const copy_tag& tag);
     /// Calls take_tag(). Returns the copy that needs the record; null if it was dropped, or if its snapshot is later.
+    /// Takes note of a snapshot_record, which no copy needs.
     [[nodiscard]] stored_copy* route(record& tagged);
     /// Removes each copy whose shard has a later one. Returns true if there was any: the manifest is then outdated.
     bool remove_superseded();

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
@@ -85,6 +86,9 @@ void persistence::begin(journal& records, std::uint64_t copy) {
     journal_ = &records;
     tag_.copy = copy;
     outdated_rewritten_ = outdated_changes();
+    if (records.is_lost()) {
+        continuity_ = continuity::failed;
+    }
     objects_.set_disk_full(!accepts_changes());
 }
 
@@ -136,8 +140,8 @@ void persistence::detach() noexcept {
 }
 
 bool persistence::is_healed() const {
-    // The damage is considered repaired once this node has every batch that one of its peers has.
-    return delta_.covered().leq(delta_.joined()) &&
+    // The damage is considered repaired once the copy has loaded, and has every batch that one of its peers has.
+    return is_filled_ && delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const peer_link& peer = each.second.peer;
                // Damage to a shared journal also casts doubt on the shards that were never written to.
@@ -248,6 +252,9 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             return;
         }
         logged_bytes_ += batch.bytes;
+        if (journal_->is_lost()) [[unlikely]] {
+            return;
+        }
         if (log_.is_saving_room() && !is_writing_snapshot_ && origin != self()) [[unlikely]] {
             return interrupt();
         }
@@ -372,7 +379,7 @@ void persistence::interrupt() {
 }
 
 void persistence::journal_interrupted(bool is_slow) {
-    if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed())) {
+    if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed() || journal_->is_lost())) {
         interrupt();
     }
     if (!is_slow) {
@@ -429,7 +436,7 @@ void persistence::close() noexcept {
 // --- Snapshots.
 
 bool persistence::needs_snapshot() const noexcept {
-    if (is_writing_snapshot() || delta_.is_receiving_transfer()) {
+    if (is_writing_snapshot() || delta_.is_receiving_transfer() || journal_->is_lost()) {
         return false;
     }
     const bool is_due = continuity_ != continuity::complete || has_outdated_files() || delays_release();
@@ -515,6 +522,10 @@ net::task<> persistence::write_snapshot_to(std::string path) {
         co_await net::sync_directory(log_.directory());
     }
     set_snapshot(written);
+    crdt::byte_writer id;
+    id.write_raw(tag_.prefix());
+    id.write_fixed64(head.id);
+    journal_->append(tag_.stored_kind(snapshot_record), id.bytes());
     first_pinned_ = last_record_ >= head.next_record ? std::optional(head.next_record) : std::nullopt;
     logged_bytes_ -= logged;
     reserved_growth_ = 0;

@@ -154,6 +154,9 @@ public:
 
     [[nodiscard]] bool is_damaged() const noexcept { return is_damaged_; }
 
+    /// See shard_log::damage().
+    [[nodiscard]] const std::string& damage() const noexcept { return log_.damage(); }
+
     [[nodiscard]] bool has_outdated_files() const noexcept {
         return outdated_changes() != outdated_rewritten_;
     }

@@ -30,12 +30,18 @@ net::task<recovered_data> recovery::run() {
         co_await restore_snapshot(each.second);
     }
     if (stored_.is_lost) {
-        report_damage(nullptr, "its manifest is missing or cannot be read");
+        report_damage(nullptr, directory_ + "/manifest is missing or cannot be read");
     }
     const auto visit = [this](const record& each) {
         restore(each);
     };
     found_.journal = co_await read_journal(directory_, stored_.first_record, visit);
+    for (const auto& [number, stored] : stored_.copies) {
+        if (stored.has_lost_snapshot()) {
+            report_damage(&open(stored), snapshot_path(directory_, stored.tag, stored.snapshot_id) +
+                                             " is missing or cannot be read");
+        }
+    }
     check_journal();
     for (auto& [number, copy] : copies_) {
         expect_known_types(copy);
@@ -48,15 +54,16 @@ net::task<recovered_data> recovery::run() {
     }
     const bool was_damaged = co_await exists(damage_mark(directory_));
     if (was_damaged) {
-        if (!found_.is_damaged) {
-            report_damage(&copies_.at(0), "no peer has replaced the damaged part yet");
+        if (found_.damage.empty()) {
+            report_damage(&copies_.at(0),
+                          damage_mark(directory_) + " says that no peer has replaced the damaged part yet");
         }
         // The mark does not name the copies, but one without peers would not have started with damage.
         for (auto& [number, copy] : copies_) {
             copy.found.is_damaged = copy.has_peers;
         }
     }
-    if (found_.is_damaged) {
+    if (!found_.damage.empty()) {
         // The journal is about to reuse the damaged segments. Without the mark, the next process would find no damage,
         // and take the incomplete data for a complete copy.
         co_await mark_damage();
@@ -101,12 +108,12 @@ void recovery::check_journal() {
     if (const std::uint64_t end = stored_.end_of_snapshots(); records.next < end) {
         // A snapshot proves that these records were durable. A restart would skip new ones with the same numbers.
         records.damaged.push_back({records.next, end - 1});
+        records.damaged_files += (records.damaged_files.empty() ? "" : ", ") + directory_ + "/segment-*";
         records.next = end;
         records.is_tail_contiguous = false;
     }
-    for (const record_range& each : records.damaged) {
-        report_damage(nullptr,
-                      fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
+    if (!records.damaged.empty()) {
+        report_damage(nullptr, "all or a part of " + records.damaged_files + " is missing or cannot be read");
     }
     expect_own(records.owner);
     const std::optional<snapshot_head>& head = stored_.copies.at(0).head;
@@ -141,10 +148,6 @@ net::task<> recovery::restore_snapshot(const stored_copy& stored) {
         expect_own(stored.head->owner);
     }
     restored_copy& copy = open(stored);
-    if (stored.has_lost_snapshot()) {
-        report_damage(&copy, snapshot_path(directory_, stored.tag, stored.snapshot_id) +
-                                 " is missing or cannot be read");
-    }
     if (!stored.head) {
         co_return;
     }
@@ -241,13 +244,15 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
     }
 }
 
-void recovery::report_damage(restored_copy* copy, const std::string& what) {
+[[gnu::cold]] void recovery::report_damage(restored_copy* copy, const std::string& what) {
     const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
+    // The damage may have removed all traces of a copy.
+    const bool may_hide_last_copy = copy == nullptr && !stored_.unreplicated.empty();
     for (auto& [number, each] : copies_) {
         if (copy != nullptr && copy != &each) {
             continue;
         }
-        if (!each.has_peers) {
+        if (!each.has_peers || may_hide_last_copy) {
             throw_error(
                 errc::unreadable_data,
                 fmt::format("{}. {} that could replace the data. Restore a backup, or repair the directory "
@@ -258,7 +263,7 @@ void recovery::report_damage(restored_copy* copy, const std::string& what) {
         }
         each.found.is_damaged = true;
     }
-    found_.is_damaged = true;
+    found_.damage += (found_.damage.empty() ? "" : "; ") + what;
     loop_.log(net::log_level::error, disk_component, "data_damaged", text + "; peers will repair it",
               {{"directory", directory_}, {"reason", text}});
 }

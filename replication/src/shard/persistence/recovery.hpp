@@ -75,7 +75,8 @@ struct recovered_data {
     std::uint64_t next_copy = 1;
     std::vector<std::string> leftovers;
     bool has_manifest = false;
-    bool is_damaged = false;
+    /// Names the damaged files; empty if there are none.
+    std::string damage;
 };
 
 class recovery {

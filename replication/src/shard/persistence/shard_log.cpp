@@ -128,7 +128,7 @@ net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
     first_record_ = latest_snapshot_ = found.first_record;
     next_copy_ = found.next_copy;
     has_manifest_ = is_manifest_due_ = found.has_manifest || has_keyspaces();
-    is_damaged_ = found.is_damaged;
+    damage_ = std::move(found.damage);
     for (std::string& each : found.leftovers) {
         drops_.push_back({std::move(each), nullptr});
     }
@@ -293,7 +293,7 @@ durability_status shard_log::status() const {
                           .snapshots = snapshots_,
                           .interruptions = journal_ ? journal_->interruptions() : 0,
                           .accepts_changes = true,
-                          .is_damaged = is_damaged_};
+                          .is_damaged = !damage_.empty()};
     for (const auto& [id, shard] : shards_) {
         all.snapshot_bytes += shard->snapshot().bytes;
         // There is no journal while the directory is being read, which is no sign of a full disk.
@@ -374,12 +374,16 @@ net::task<> shard_log::write_files() {
         co_await reserve();
         co_await work_.wait();
         work_.reset();
+        if (journal_->is_lost()) {
+            // The path may now lead to another directory, in which nothing must be created.
+            co_await net::sleep_until(net::no_deadline);
+        }
         const std::uint64_t overflows = journal_->overflows();
         is_writing_ = true;
         const std::string failure = co_await failure_of(write_next());
         is_writing_ = false;
         tick();
-        if (failure.empty()) {
+        if (failure.empty() || journal_->is_lost()) {
             pause = snapshot_pause_min;
             continue;
         }
@@ -432,11 +436,11 @@ net::task<> shard_log::write_next() {
         co_await checkpoint();
         has_failed_ = false;
     }
-    if (is_damaged_ &&
+    if (!damage_.empty() &&
         std::ranges::none_of(shards_, [](const auto& each) { return each.second->is_damaged(); })) {
         co_await discard_file(damage_mark(directory_));
         co_await net::sync_directory(directory_);
-        is_damaged_ = false;
+        damage_.clear();
     }
 }
 
@@ -510,6 +514,7 @@ net::task<> shard_log::checkpoint() {
         const std::uint64_t bytes = 2 * encoded.size();
         co_await draw_on_reserve(bytes);
         co_await write_manifest(directory_, std::move(encoded));
+        journal_->note_start_file();
         is_manifest_due_ = next.names.size() != spaces_.size();
     }
     // Records and files go only after the manifest is durable. The previous manifest still needs them, so a crash would
@@ -535,6 +540,9 @@ net::task<> shard_log::checkpoint() {
 // --- Space in reserve.
 
 net::task<> shard_log::reserve() {
+    if (journal_->is_lost()) {
+        co_return;
+    }
     if (ordinary().needs_reserve()) {
         const std::uint64_t growth = ordinary().plan_reserve();
         const snapshot_head last = ordinary().snapshot();

@@ -105,6 +105,9 @@ public:
     /// Changes journal_options::backlog_bytes_max.
     void set_backlog_max(std::size_t bytes) noexcept;
 
+    /// Names the damaged files; empty unless the directory has the mark of damage.
+    [[nodiscard]] const std::string& damage() const noexcept { return damage_; }
+
     [[nodiscard]] durability_status status() const;
     /// Returns the number of objects in all shards.
     [[nodiscard]] std::size_t objects() const noexcept;
@@ -228,8 +231,7 @@ private:
     std::optional<saved_clock> clock_seen_;
     bool had_room_ = true;
     bool was_slow_ = false;
-    /// True while the directory has the mark of damage.
-    bool is_damaged_ = false;
+    std::string damage_;
     bool is_writing_ = false;
     /// True if a file could not be written since the last complete release.
     bool has_failed_ = false;

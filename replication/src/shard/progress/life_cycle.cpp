@@ -91,10 +91,17 @@ bool life_cycle::take_turn(net::monotonic_time now) noexcept {
 }
 
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
-                         std::string_view unheard, const std::function<bool()>& may_open) {
+                         std::string_view unheard, const std::function<bool()>& may_open,
+                         std::string_view witnesses) {
     loading* const load = std::get_if<loading>(&stage_);
     const handover* const stopping = std::get_if<handover>(&stage_);
-    awaited_ = load != nullptr && evidence_ ? evidence_->update(unheard) : std::string();
+    if (load != nullptr && !witnesses.empty()) {
+        // Damaged data shows that the cluster is not new, so no peer may conclude that all nodes are empty.
+        acks_.set_empty_hops(0);
+        awaited_ = witnesses;
+    } else {
+        awaited_ = load != nullptr && evidence_ ? evidence_->update(unheard) : std::string();
+    }
     const bool lacks_evidence = !awaited_.empty() && !options_.starts_leniently;
     if (load != nullptr && load->is_done(now, named, needs_open_peer, lacks_evidence) &&
         (!may_open || may_open())) {

@@ -65,8 +65,10 @@ public:
 
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp;
     /// for `unheard`, see start_evidence.hpp. `may_open`, if it is set, can hold back a node that has caught up.
+    /// `witnesses` names the nodes that a node with damaged data still has to hear from, if any.
     bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false,
-                 std::string_view unheard = {}, const std::function<bool()>& may_open = {});
+                 std::string_view unheard = {}, const std::function<bool()>& may_open = {},
+                 std::string_view witnesses = {});
 
     /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
     /// yet to be put into batches (shard/rejoin/uncovered_objects.hpp), and call leftovers_published() once they are.

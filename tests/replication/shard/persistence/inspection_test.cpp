@@ -294,8 +294,7 @@ BOOST_AUTO_TEST_CASE(damage_to_the_last_changes_is_noticed_after_a_clean_stop) {
     BOOST_TEST(inspect(folder).is_intact());
     std::ifstream file(folder + "/segment-1", std::ios::binary);
     const std::string content(std::istreambuf_iterator<char>(file), {});
-    // Damage the last change. It is followed by a record without payload.
-    damage(folder + "/segment-1", content.find_last_not_of('\0') - 2 * record_header_bytes);
+    damage(folder + "/segment-1", content.find_last_not_of('\0') - 6);
     BOOST_TEST(!inspect(folder).is_intact());
 }
 
@@ -345,19 +344,31 @@ BOOST_AUTO_TEST_CASE(a_repair_sets_a_segment_aside_if_nothing_in_it_can_be_read)
     const std::string folder = make_folder(here, "node");
     BOOST_TEST(count_hits(folder, 5) == 5U);
     const std::string segment = folder + "/segment-1";
-    {
-        // Overwrite the whole segment, except for the bytes at the end of its first record that mark it complete.
-        std::fstream file(segment, std::ios::in | std::ios::out | std::ios::binary);
-        file << std::string(segment_begin_bytes - sizeof(std::uint64_t), 'x');
-        file.seekp(segment_begin_bytes);
-        file << std::string(std::filesystem::file_size(segment) - segment_begin_bytes, 'x');
-    }
+    std::fstream(segment, std::ios::in | std::ios::out | std::ios::binary)
+        << std::string(std::filesystem::file_size(segment), 'x');
     BOOST_TEST(!inspect(folder).is_intact());
     net::loop loop;
     BOOST_TEST(!loop.run(repair_directory(folder)).is_intact());
     BOOST_TEST(inspect(folder).is_intact());
     BOOST_TEST(std::filesystem::exists(folder + "/damaged-segment-1"));
     BOOST_TEST(count_hits(folder, 1) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_lost_file_is_named_and_a_repair_goes_on_without_it) {
+    for (const std::string name : {"length", "snapshot-1"}) {
+        const net::testing::temporary_folder here;
+        const std::string folder = make_folder(here, "node");
+        while (!inspect(folder).snapshot) {
+            count_hits(folder, 600);
+        }
+        std::filesystem::remove(folder + "/" + name);
+        BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error, [&](const auto& e) {
+            return e.code() == errc::unreadable_data && std::string(e.what()).find(name) != std::string::npos;
+        });
+        BOOST_TEST(!net::loop().run(repair_directory(folder)).is_intact());
+        BOOST_TEST(inspect(folder).is_intact());
+        BOOST_TEST(count_hits(folder, 1) > 0U);
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -233,6 +233,30 @@ inline disk_statistics& disk_statistics::operator+=(const disk_statistics& other
     return *this;
 }
 
+// --- Damage to files.
+
+/// Damage to a file that was durable, as by a careless script or a faulty file system.
+struct file_damage {
+    enum class kind : std::uint8_t {
+        deleted, ///< the name is removed, while open files stay usable; the path may also be that of a directory
+        cut,     ///< the file ends at `offset`, which is 0 for an emptied file
+        zeroed ///< the block of 4 KiB that contains `offset` reads as zeros
+    };
+
+    std::string path;
+    kind what = kind::deleted;
+    std::uint64_t offset = 0;
+};
+
+/// Returns a text such as "/data/log is cut at byte 512".
+[[nodiscard]] std::string to_string(const file_damage& damage);
+
+struct stored_file {
+    std::string path;
+    /// The size without the zeros at the end of the file.
+    std::uint64_t used_bytes = 0;
+};
+
 // --- The world.
 
 class fault_injector;
@@ -317,6 +341,13 @@ public:
     /// Throws std::system_error(errc::invalid_options).
     void change_disk(const node& who, const disk_plan& options);
     void stall_disk(const node& who, nanoseconds time);
+
+    /// Returns the files in a directory and below it, sorted by their names; none if there is no such directory.
+    [[nodiscard]] std::vector<stored_file> list_files(const node& who, const std::string& directory = "/");
+    /// Damages a file at once and durably, even while a process uses it. Does nothing if the file does not exist.
+    void damage_file(const node& who, const file_damage& damage);
+    /// Does any kind of damage to any of the files that list_files() returns. The seed determines both.
+    void damage_any_file(const node& who, const std::string& directory = "/");
 
     /// Stops random faults: ends the active faults, restarts the nodes that faults took down, and undoes random clock
     /// jumps. Disks have no further faults and no capacity limit, but a current stall continues until its end. Other

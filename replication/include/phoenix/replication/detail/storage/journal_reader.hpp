@@ -5,8 +5,9 @@
 //
 // After a process crash, the last records may exist only in the page cache. The journal appends them again, because a
 // sync alone might not write them if an earlier sync failed. After a power failure, the last records may be incomplete:
-// the journal then ends before the first incomplete one. Damage anywhere else is reported, and the later records are
-// still visited.
+// the journal then ends before the first incomplete one. Anything that is missing below the journal's recorded length is
+// damage, and so is any record that a later one calls durable. Damage is reported, and the later records are still
+// visited.
 #pragma once
 
 #include <phoenix/net/file.hpp>
@@ -15,6 +16,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,7 +33,7 @@ struct journal_file {
     std::uint64_t bytes = 0;
     /// The number of its first record; 0 if none of its records is needed.
     std::uint64_t first = 0;
-    /// True if a write or sync has failed, or if nothing in the file can be read. Such a file is deleted, not reused.
+    /// True if a write or sync has failed, or if the file is damaged. Such a file is deleted, not reused.
     bool has_failed = false;
 };
 
@@ -41,7 +43,24 @@ struct kept_record {
     std::vector<std::byte> payload;
 };
 
+/// The content of the file `length` beside the segments.
+struct journal_length {
+    /// The segment of this generation has had all of its records up to this number on the disk.
+    std::uint64_t durable = 0;
+    std::uint32_t generation = 0;
+    /// True if the journal's user has written a file that says from which record on the journal is needed.
+    bool has_start_file = false;
+    /// The paths and the first records of the segments that were in use, in the order of the records.
+    std::vector<journal_file> segments = {};
+    /// Increases with each write of a copy.
+    std::uint64_t sequence = 0;
+    /// The copy whose last write may not have been completed.
+    unsigned doubtful_copy = 0;
+};
+
 struct journal_content {
+    /// Empty if the file is missing or unreadable. That is damage, unless the journal has no other file, either.
+    std::optional<journal_length> length;
     /// Files with records, in the order of the records.
     std::vector<journal_file> used;
     /// Files that can be reused.
@@ -66,6 +85,8 @@ struct journal_content {
     journal_owner owner;
     /// Records that were durable, but cannot be read.
     std::vector<record_range> damaged;
+    /// The paths of the files that are damaged or missing, with commas between them; empty if `damaged` is.
+    std::string damaged_files;
     /// True if records are missing because the journal was interrupted.
     bool has_gap = false;
 };

@@ -24,8 +24,6 @@ namespace phoenix::replication {
 /// The meaning of a record. Each user of a journal defines kinds of its own, from 1 on.
 enum class record_kind : std::uint32_t {
     segment_begin = 0, ///< the first record of each segment (segment.hpp)
-    /// An empty record that marks all earlier records as durable, so damage to them is not mistaken for a torn write.
-    all_durable = 0xFFFF'FFFF,
 };
 
 struct record_head {

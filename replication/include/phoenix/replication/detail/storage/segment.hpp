@@ -51,10 +51,7 @@ struct segment_begin {
 void append_segment_begin(std::vector<std::byte>& to, const segment_begin& begin);
 
 /// Size of the record that append_segment_begin() writes.
-inline constexpr std::size_t segment_begin_bytes = record_bytes(64);
-
-/// True if the segment's first record was written completely, even if it is damaged now.
-[[nodiscard]] bool has_begin(std::span<const std::byte> segment) noexcept;
+inline constexpr std::size_t segment_begin_bytes = record_bytes(56);
 
 /// Returns nothing if the segment does not begin with an intact record. Throws errc::unsupported_format if the
 /// segment has an older or a newer format.
