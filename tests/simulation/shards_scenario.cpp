@@ -368,6 +368,9 @@ private:
         const std::uint64_t event = random_.below(15);
         if (chosen.stage == machine_stage::left) {
             chosen.stage = machine_stage::member;
+        } else if (event % 2 == 0 && may_damage_file_ && can_go && chosen.is_running() &&
+                   layout_.factor > 1) {
+            damage_file(chosen);
         } else if (event < 5 && cluster_.size() < size_) {
             add_machine();
         } else if (event < 6 && can_go && list_ == list_kind::raft && chosen.options.id != 1) {
@@ -383,8 +386,6 @@ private:
         } else if (event < 14 && is_member && can_lose_disk(chosen)) {
             --losses_left_;
             replace_disk(chosen);
-        } else if (event < 14 && is_member && chosen.is_running() && may_damage_file()) {
-            damage_file(chosen);
         } else if (is_member) {
             random_.below(2) == 0 ? world_.stop(chosen.machine()) : world_.lose_power(chosen.machine());
             world_.run_for(100ms);
@@ -428,17 +429,9 @@ private:
         own.emptied_at = ledger_.now();
     }
 
-    /// A damaged node waits for intact copies, so these must exist: it is the only loss of the run.
-    [[nodiscard]] bool may_damage_file() const {
-        return layout_.factor > 1 && has_opened_ && losses_left_ == 0 && !tallies_.contains("lost_disks") &&
-               !tallies_.contains("damaged_files") &&
-               std::ranges::all_of(cluster_, [](const shard_machine& each) {
-                   return each.stage == machine_stage::member && each.refusals == 0;
-               });
-    }
-
     void damage_file(shard_machine& own) {
         ++tallies_["damaged_files"];
+        may_damage_file_ = false;
         world_.stop(own.machine());
         world_.damage_any_file(own.machine(), own.options.directory);
         // A write at the level `local` may have been on this disk alone.
@@ -599,6 +592,8 @@ private:
     const std::size_t size_;
     const replication::keyspace_options layout_;
     std::uint64_t losses_left_;
+    /// A damaged node waits for intact copies, so these must exist: the damage is the only loss of its run.
+    bool may_damage_file_ = losses_left_ == 0;
     /// Raft needs frames of the usual size.
     const bool has_short_logs_;
     const bool has_zones_;

@@ -34,7 +34,7 @@ directory_stamp::directory_stamp(net::loop& owner, const node_options& options)
       cluster_(options.cluster), on_copy_(options.on_copy),
       is_needed_(!directory_.empty() && owner.driver_name() != "sim") {}
 
-net::task<> directory_stamp::check() {
+[[gnu::cold]] net::task<> directory_stamp::check() {
     if (!is_needed_) {
         co_return;
     }
@@ -81,7 +81,7 @@ void directory_stamp::expect_permission() const {
     }
 }
 
-net::task<> directory_stamp::renew(const member_list* members) {
+[[gnu::cold]] net::task<> directory_stamp::renew(const member_list* members) {
     if (!is_needed_ || (!is_copy_ && stamped_cluster_ == cluster_)) {
         co_return;
     }
@@ -105,7 +105,7 @@ net::task<> directory_stamp::renew(const member_list* members) {
               {{"directory", directory_}});
 }
 
-net::task<> directory_stamp::renew_raft_directory() {
+[[gnu::cold]] net::task<> directory_stamp::renew_raft_directory() {
     const std::optional<std::uint64_t> disk = co_await raft::read_copied_disk_id(raft_directory_);
     if (!disk) {
         co_return;
@@ -120,7 +120,7 @@ net::task<> directory_stamp::renew_raft_directory() {
     co_await raft::mark_discarded(raft_directory_, list_group);
 }
 
-net::task<> directory_stamp::read() {
+[[gnu::cold]] net::task<> directory_stamp::read() {
     const std::string path = directory_ + "/stamp";
     const bool has_file = co_await exists(path);
     if (!has_file) {
@@ -153,7 +153,7 @@ net::task<> directory_stamp::read() {
     }
 }
 
-net::task<> directory_stamp::write() const {
+[[gnu::cold]] net::task<> directory_stamp::write() const {
     const std::string path = directory_ + "/stamp";
     const std::string unfinished = path + ".new";
     net::file file = co_await net::file::open(unfinished, write_truncated);

@@ -44,8 +44,9 @@ constexpr net::nanoseconds between_name_checks = std::chrono::seconds(1);
 
 } // namespace
 
-journal::journal(net::loop& owner, std::string folder, const journal_options& options,
-                 const journal_owner& who, journal_content before, std::function<void()> progressed)
+[[gnu::cold]] journal::journal(net::loop& owner, std::string folder, const journal_options& options,
+                               const journal_owner& who, journal_content before,
+                               std::function<void()> progressed)
     : loop_(owner), folder_(std::move(folder)), options_(options), owner_(who),
       progressed_(std::move(progressed)),
       next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),

@@ -103,7 +103,7 @@ struct segment_file {
 }
 
 /// Sorts the segments. Moves a segment to `free` if later segments have replaced all of its records.
-void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& free) {
+[[gnu::cold]] void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& free) {
     // Neither names nor record numbers give the order: files are reused, and a restart repeats numbers.
     std::ranges::sort(all, {}, [](const segment_file& each) { return each.begin.generation; });
     std::vector<segment_file> kept;
@@ -119,8 +119,8 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 
 /// True if a segment contains all records from its first one up to number `until - 1`. Sets `*durable` if the segment's
 /// content proves that these records are durable.
-[[nodiscard]] net::task<bool> has_records_until(const segment_file& which, std::uint64_t until,
-                                                bool* durable) {
+[[gnu::cold]] [[nodiscard]] net::task<bool> has_records_until(const segment_file& which, std::uint64_t until,
+                                                              bool* durable) {
     const std::vector<std::byte> content = co_await read_file(which.file.path);
     segment_walk walk(content, which.begin);
     while (const auto next = walk.next()) {
@@ -134,7 +134,8 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 /// Removes redundant segments. After a restart, the journal copies its last records to a new segment. If the copy is
 /// complete, the old segments go to `found.free` (to `found.repeated` if the copy might not be durable). If the copy is
 /// incomplete, but the old segment still has all of the records, the new segment goes to `found.free`.
-[[nodiscard]] net::task<> remove_repeated(std::vector<segment_file>& all, journal_content& found) {
+[[gnu::cold]] [[nodiscard]] net::task<> remove_repeated(std::vector<segment_file>& all,
+                                                        journal_content& found) {
     std::uint64_t durable = 0;
     for (std::size_t latest = all.size(); latest-- > 0;) {
         const segment_begin begin = all[latest].begin;
@@ -179,7 +180,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
 }
 
 /// Finds the segments in a folder, and their first records.
-[[nodiscard]] net::task<std::vector<segment_file>>
+[[gnu::cold]] [[nodiscard]] net::task<std::vector<segment_file>>
 find_segments(std::string folder, std::uint64_t from, journal_series series, journal_content& found) {
     std::vector<segment_file> all;
     // An earlier process may have ended before the names of its last files were durable.

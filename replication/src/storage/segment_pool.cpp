@@ -46,9 +46,9 @@ constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 
 } // namespace
 
-segment_pool::segment_pool(net::loop& owner, std::string folder, const journal_options& options,
-                           const journal_content& before, std::uint64_t first, length_file& length,
-                           std::function<void()> changed)
+[[gnu::cold]] segment_pool::segment_pool(net::loop& owner, std::string folder, const journal_options& options,
+                                         const journal_content& before, std::uint64_t first,
+                                         length_file& length, std::function<void()> changed)
     : loop_(owner), folder_(std::move(folder)), options_(options), length_(length),
       changed_(std::move(changed)), used_(before.used.begin(), before.used.end()), free_(before.free),
       repeated_(before.repeated.begin(), before.repeated.end()),
@@ -157,7 +157,7 @@ std::uint64_t segment_pool::bytes() const noexcept {
     return sum;
 }
 
-net::task<> segment_pool::free_duplicates() {
+[[gnu::cold]] net::task<> segment_pool::free_duplicates() {
     const journal_file last = repeated_.back();
     const std::string failure = co_await failure_of(rewrite(last.path));
     if (!failure.empty()) {
@@ -259,7 +259,7 @@ bool segment_pool::lacks_spares() const noexcept {
                                          : spares(is_full_ ? segment_bytes_ : next_bytes_) < spares_min;
 }
 
-net::task<> segment_pool::keep_spares() {
+[[gnu::cold]] net::task<> segment_pool::keep_spares() {
     while (lacks_spares()) {
         std::string failure;
         try {
@@ -284,7 +284,7 @@ net::task<> segment_pool::keep_spares() {
     }
 }
 
-net::task<> segment_pool::delete_unwanted() {
+[[gnu::cold]] net::task<> segment_pool::delete_unwanted() {
     for (const std::string& each : std::exchange(unwanted_, {})) {
         const std::string failure = co_await failure_of(net::remove_file(each));
         if (!failure.empty()) {
@@ -294,7 +294,7 @@ net::task<> segment_pool::delete_unwanted() {
     }
 }
 
-net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
+[[gnu::cold]] net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     // A reader takes a segment without this file for damage.
     co_await length_.create();
     journal_file made{fmt::format("{}/segment-{}", folder_, ++files_made_), bytes};

@@ -241,14 +241,20 @@ net::task<> commit_and_finish(journal& log, texts all) {
     co_await log.finish();
 }
 
+net::task<> run_and_tell(journal* log, net::event* has_ended) {
+    co_await log->run();
+    has_ended->set();
+}
+
 /// Replaces the folder of a journal by a copy, and waits until the journal has noticed that.
 net::task<> replace_by_copy(net::scope& children, journal* log, std::string folder) {
-    children.spawn(log->run());
+    net::event has_ended;
+    children.spawn(run_and_tell(log, &has_ended));
     append(*log, "one");
     co_await log->finish();
     std::filesystem::rename(folder, folder + ".old");
     std::filesystem::copy(folder + ".old", folder);
-    co_await children.join();
+    co_await net::with_deadline(has_ended.wait(), 1min);
 }
 
 net::task<> read_first_segment(std::vector<std::byte>* content) {
@@ -365,7 +371,7 @@ BOOST_AUTO_TEST_CASE(a_journal_is_lost_if_a_copy_replaces_its_folder) {
     std::filesystem::create_directory(folder);
     net::loop here(net::sim::node::silent());
     journal log(here, folder, {.segment_bytes = 4096}, {9, 1, 7}, {}, {});
-    here.run(net::with_deadline(net::with_scope(&replace_by_copy, &log, folder), 1min));
+    here.run(net::with_scope(&replace_by_copy, &log, folder));
     BOOST_TEST(log.is_lost());
     BOOST_CHECK_THROW(here.run(log.until_durable(append(log, "two"))), std::system_error);
 }

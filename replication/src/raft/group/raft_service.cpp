@@ -71,8 +71,8 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
 
 /// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
 /// or if `doubt` (a reason to distrust the data) is not empty. The old files then get the prefix `aside`.
-[[nodiscard]] net::task<directory_content> open_directory(service_context* with, std::string doubt,
-                                                          std::string_view aside) {
+[[gnu::cold]] [[nodiscard]] net::task<directory_content>
+open_directory(service_context* with, std::string doubt, std::string_view aside) {
     const std::string& folder = with->options.directory;
     std::optional<std::uint64_t> disk = co_await read_disk_id(folder);
     directory_content content;
@@ -93,7 +93,7 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
     } else if (doubt.empty() && !content.journal.length) {
         co_await replace_length(folder, no_records);
         content.journal.length = no_records;
-    } else if (!disk && !content.groups.empty()) {
+    } else if (!disk && !content.groups.empty() && !with->former_disk) {
         with->loop.log(
             net::log_level::warning, raft_component, "raft_id_lost",
             folder + "/disk is missing, unreadable or a copy, so this node has no vote in its Raft groups "
@@ -278,7 +278,7 @@ net::task<> raft_service::run_groups() {
     } while (!doubt.empty() || std::ranges::any_of(groups_, is_discarded));
 }
 
-net::task<std::string> raft_service::run_as_member(std::string doubt) {
+[[gnu::cold]] net::task<std::string> raft_service::run_as_member(std::string doubt) {
     const bool is_overruled = !doubt.empty() && std::ranges::any_of(groups_, [](const auto& each) {
         return each.second->is_overruled;
     });

@@ -99,8 +99,8 @@ constexpr std::string_view checkpoint_name = "checkpoint";
 }
 
 /// Removes the files of all discarded groups, except the marks. Returns the ids of these groups.
-[[nodiscard]] net::task<std::set<std::uint64_t>> remove_discarded(std::string folder,
-                                                                  std::vector<group_file>* files) {
+[[gnu::cold]] [[nodiscard]] net::task<std::set<std::uint64_t>>
+remove_discarded(std::string folder, std::vector<group_file>* files) {
     std::set<std::uint64_t> discarded;
     for (const group_file& each : *files) {
         if (each.what == group_file::kind::discarded) {
@@ -120,7 +120,8 @@ constexpr std::string_view checkpoint_name = "checkpoint";
 }
 
 /// Sets `*reading` to the path of each file before it reads that file.
-[[nodiscard]] net::task<directory_content> read_files(std::string folder, std::string* reading) {
+[[gnu::cold]] [[nodiscard]] net::task<directory_content> read_files(std::string folder,
+                                                                    std::string* reading) {
     directory_content found;
     std::uint64_t first_record = 1;
     const std::vector<std::string> names = co_await net::list_directory(folder);
@@ -193,7 +194,7 @@ constexpr std::string_view checkpoint_name = "checkpoint";
 
 } // namespace
 
-net::task<directory_content> read_directory(std::string folder) {
+[[gnu::cold]] net::task<directory_content> read_directory(std::string folder) {
     std::string reading = folder;
     try {
         co_return co_await read_files(folder, &reading);
@@ -223,13 +224,13 @@ net::task<> write_promise(std::string folder, std::uint64_t group, configuration
     co_await write_single_record(file.path_in(folder), payload.take());
 }
 
-net::task<> mark_discarded(std::string folder, std::uint64_t group) {
+[[gnu::cold]] net::task<> mark_discarded(std::string folder, std::uint64_t group) {
     const std::string path = group_file{group_file::kind::discarded, group}.path_in(folder);
     record_writer file = co_await record_writer::create(path + std::string(unfinished_ending));
     co_await file.commit(path);
 }
 
-net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
+[[gnu::cold]] net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
     const std::string prefix = fmt::format("{}/{}{}-", folder, reason, number);
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {

@@ -50,7 +50,7 @@ constexpr std::size_t manifest_block_bytes = 4096;
     return tag.copy != 0 && snapshot_path("", tag, 0) == "/" + name ? std::optional(tag) : std::nullopt;
 }
 
-[[nodiscard]] net::task<manifest> read_manifest_file(std::string path) {
+[[gnu::cold]] [[nodiscard]] net::task<manifest> read_manifest_file(std::string path) {
     manifest found;
     const bool has_file = co_await exists(path);
     if (!has_file) {
@@ -71,7 +71,7 @@ constexpr std::size_t manifest_block_bytes = 4096;
 }
 
 /// Adds the copies that the journal names to those with a snapshot, and removes the dropped ones.
-[[nodiscard]] net::task<> rebuild_manifest(std::string directory, manifest& found) {
+[[gnu::cold]] [[nodiscard]] net::task<> rebuild_manifest(std::string directory, manifest& found) {
     std::set<std::uint64_t> dropped;
     const auto visit = [&](record each) {
         if (const stored_copy* const copy = found.route(each);
@@ -182,7 +182,7 @@ std::vector<std::byte> manifest::encode() const {
     return out.take();
 }
 
-manifest manifest::decode(std::span<const std::byte> encoded) {
+[[gnu::cold]] manifest manifest::decode(std::span<const std::byte> encoded) {
     crdt::byte_reader in(encoded);
     if (const std::uint64_t format = in.read_varint(); format != manifest_format) {
         throw_error(errc::unsupported_format,
@@ -207,7 +207,7 @@ manifest manifest::decode(std::span<const std::byte> encoded) {
     return found;
 }
 
-net::task<manifest> read_manifest(std::string directory) {
+[[gnu::cold]] net::task<manifest> read_manifest(std::string directory) {
     // A running node writes its first manifest before any further snapshot, so the manifest is looked up last.
     const std::optional<snapshot_head> ordinary = co_await find_snapshot(directory);
     const std::vector<std::string> files = co_await net::list_directory(directory);
@@ -240,7 +240,7 @@ net::task<manifest> read_manifest(std::string directory) {
     co_return found;
 }
 
-net::task<> write_manifest_file(std::string path, std::vector<std::byte> encoded) {
+[[gnu::cold]] net::task<> write_manifest_file(std::string path, std::vector<std::byte> encoded) {
     const record_head head{manifest_kind, 0, 0};
     std::vector<std::byte> content;
     append_record(content, head, encoded);
@@ -255,7 +255,7 @@ net::task<> write_manifest_file(std::string path, std::vector<std::byte> encoded
     co_await file.sync_data();
 }
 
-net::task<> write_manifest(std::string directory, std::vector<std::byte> encoded) {
+[[gnu::cold]] net::task<> write_manifest(std::string directory, std::vector<std::byte> encoded) {
     const std::string path = fmt::format("{}/{}", directory, manifest_name);
     const std::string unfinished = path + ".new";
     // A crash leaves the old manifest or the new one. The directory is synced, too: the caller goes on to delete files

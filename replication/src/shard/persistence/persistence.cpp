@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
@@ -63,6 +62,11 @@ private:
     codec::frame current_;
 };
 
+void append_snapshot_record(journal& to, const copy_tag& tag, std::uint64_t id) {
+    const std::array<std::span<const std::byte>, 2> pieces{tag.prefix(), std::as_bytes(std::span(&id, 1))};
+    to.append(tag.stored_kind(snapshot_record), pieces);
+}
+
 } // namespace
 
 persistence::persistence(shard_log& log, const shard_id& id, object_store& objects, replicator& delta,
@@ -97,6 +101,10 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     tag_.copy = found.copy;
     if (found.snapshot) {
         set_snapshot(*found.snapshot);
+        if (!tag_.shard.is_placed()) {
+            // A crash may have lost this record. The placed shards are in the manifest that each start writes.
+            append_snapshot_record(records, tag_, snapshot_.id);
+        }
     }
     if (found.is_outdated) {
         outdated_rewritten_.reset();
@@ -522,10 +530,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
         co_await net::sync_directory(log_.directory());
     }
     set_snapshot(written);
-    crdt::byte_writer id;
-    id.write_raw(tag_.prefix());
-    id.write_fixed64(head.id);
-    journal_->append(tag_.stored_kind(snapshot_record), id.bytes());
+    append_snapshot_record(*journal_, tag_, head.id);
     first_pinned_ = last_record_ >= head.next_record ? std::optional(head.next_record) : std::nullopt;
     logged_bytes_ -= logged;
     reserved_growth_ = 0;

@@ -23,7 +23,7 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
       open_shard_(std::move(open_shard)), has_peers_(has_peers) {}
 
-net::task<recovered_data> recovery::run() {
+[[gnu::cold]] net::task<recovered_data> recovery::run() {
     stored_ = co_await read_manifest(directory_);
     // The ordinary objects come first, with the node's members and formats.
     for (const auto& each : stored_.copies) {
@@ -103,7 +103,7 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
         .first->second;
 }
 
-void recovery::check_journal() {
+[[gnu::cold]] void recovery::check_journal() {
     journal_content& records = found_.journal;
     if (const std::uint64_t end = stored_.end_of_snapshots(); records.next < end) {
         // A snapshot proves that these records were durable. A restart would skip new ones with the same numbers.
@@ -128,7 +128,7 @@ void recovery::check_journal() {
     }
 }
 
-void recovery::finish(restored_copy& copy) {
+[[gnu::cold]] void recovery::finish(restored_copy& copy) {
     if (!copy.covered.leq(copy.delta.joined())) {
         // The objects may contain changes from batches that were not restored.
         std::vector<std::size_t> all(copy.objects.indices());
@@ -143,7 +143,7 @@ void recovery::finish(restored_copy& copy) {
     });
 }
 
-net::task<> recovery::restore_snapshot(const stored_copy& stored) {
+[[gnu::cold]] net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     if (stored.head) {
         expect_own(stored.head->owner);
     }
@@ -268,7 +268,7 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
               {{"directory", directory_}, {"reason", text}});
 }
 
-net::task<> recovery::mark_damage() {
+[[gnu::cold]] net::task<> recovery::mark_damage() {
     const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
     co_await net::sync_directory(directory_);
 }
@@ -282,7 +282,7 @@ void recovery::expect_own(const journal_owner& before) const {
     }
 }
 
-void recovery::expect_known_types(const restored_copy& copy) const {
+[[gnu::cold]] void recovery::expect_known_types(const restored_copy& copy) const {
     for (const std::uint64_t type : copy.objects.skipped_types()) {
         if (copy.objects.types().find(type) == nullptr &&
             std::ranges::find(copy.former_types, type) != copy.former_types.end()) {
@@ -297,7 +297,7 @@ void recovery::expect_known_types(const restored_copy& copy) const {
     }
 }
 
-void recovery::expect_short_keys(const restored_copy& copy) const {
+[[gnu::cold]] void recovery::expect_short_keys(const restored_copy& copy) const {
     const std::size_t bytes_max = copy.delta.options().frames.key_bytes_max;
     for (std::size_t index = 0; index < copy.objects.indices(); ++index) {
         const stored_object* const object = copy.objects.table().find_at(index);

@@ -113,7 +113,7 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     work_.set();
 }
 
-net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
+[[gnu::cold]] net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
     lock_ = co_await lock_directory(directory_);
     const auto open_shard = [&](const shard_id& id, std::string name) {
         if (id.is_placed()) {
@@ -252,7 +252,7 @@ net::task<result<>> shard_log::until_durable() {
     co_return result<>();
 }
 
-net::task<> shard_log::finish() {
+[[gnu::cold]] net::task<> shard_log::finish() {
     if (!journal_) {
         co_return;
     }
@@ -444,7 +444,7 @@ net::task<> shard_log::write_next() {
     }
 }
 
-net::task<> shard_log::carry_forward() {
+[[gnu::cold]] net::task<> shard_log::carry_forward() {
     // The records must fit into the backlog, and must be few enough not to cause the next release.
     const std::size_t bytes_max =
         std::min<std::uint64_t>(options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4);
@@ -492,7 +492,7 @@ net::task<> shard_log::carry_forward() {
     }
 }
 
-net::task<> shard_log::checkpoint() {
+[[gnu::cold]] net::task<> shard_log::checkpoint() {
     const std::uint64_t first = first_needed();
     PHOENIX_ASSERT(first >= first_record_, "no shard needs a record that was released", first, first_record_);
     // A copy that is dropped during the write is still listed in this manifest, so it waits for the next one.
@@ -539,7 +539,7 @@ net::task<> shard_log::checkpoint() {
 
 // --- Space in reserve.
 
-net::task<> shard_log::reserve() {
+[[gnu::cold]] net::task<> shard_log::reserve() {
     if (journal_->is_lost()) {
         co_return;
     }
@@ -566,7 +566,8 @@ net::task<> shard_log::reserve() {
     }
 }
 
-net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual, std::uint64_t growth) {
+[[gnu::cold]] net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual,
+                                                  std::uint64_t growth) {
     const std::string failure = co_await reserve_snapshot(std::move(path), usual, growth);
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
@@ -575,7 +576,7 @@ net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual, std::
     }
 }
 
-net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
+[[gnu::cold]] net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
     if (!has_failed_ && !journal_->is_full()) {
         co_return;
     }

@@ -1,7 +1,9 @@
 // Files that are deleted, emptied, cut or zeroed never make a node lose a confirmed write in silence, and a loss of power
 // is never mistaken for such damage.
 //
-// By default, a sample of the damage is tried. PHOENIX_TEST_CASES=200 tries all single faults, and 200 pairs.
+// By default, a sample of the damage is tried. PHOENIX_TEST_CASES=200 tries all single faults, and 200 pairs. With an
+// even PHOENIX_TEST_SEED, Raft manages the member list.
+#include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/error.hpp>
@@ -123,6 +125,9 @@ public:
             options.directory = "/data";
             options.bootstrap_expect = count;
             options.bootstrap_delay = 0s;
+            if (seed % 2 == 0 && count > 1) {
+                options.raft_members = {.address = address_of(options.id)};
+            }
             options.raft.failure_stops_node = false;
             options.life.handover_max = 200ms;
             options.tuning.loading = {.links_max = 1s, .links_max_beside_open = count > 1 ? 300ms : 0ms};
@@ -444,7 +449,9 @@ BOOST_AUTO_TEST_CASE(a_durable_write_needs_one_sync_and_one_more_if_no_other_fol
             const std::uint64_t syncs = lab.world.counted_on_disks().syncs - before;
             BOOST_TEST_MESSAGE("kind " << static_cast<int>(kind) << ": " << syncs << " syncs for " << writes
                                        << " writes");
-            BOOST_TEST(syncs <= writes * (pause == 0ms ? 1 : 2) + 15);
+            // An idle Raft group also saves its commit index. Each new segment takes a few syncs.
+            const std::uint64_t tenths = pause == 0ms ? 10 : kind == state_kind::consensus ? 33 : 20;
+            BOOST_TEST(syncs <= writes * tenths / 10 + 10);
         }
     }
 }

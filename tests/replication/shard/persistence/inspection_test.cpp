@@ -358,9 +358,8 @@ BOOST_AUTO_TEST_CASE(a_lost_file_is_named_and_a_repair_goes_on_without_it) {
     for (const std::string name : {"length", "snapshot-1"}) {
         const net::testing::temporary_folder here;
         const std::string folder = make_folder(here, "node");
-        while (!inspect(folder).snapshot) {
-            count_hits(folder, 600);
-        }
+        write_counters(folder, 10);
+        count_hits(folder, 1);
         std::filesystem::remove(folder + "/" + name);
         BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error, [&](const auto& e) {
             return e.code() == errc::unreadable_data && std::string(e.what()).find(name) != std::string::npos;
