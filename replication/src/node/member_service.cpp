@@ -41,7 +41,11 @@ constexpr const char* no_member_list =
     co_return codec::raft_member_list();
 }
 
-[[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list) {
+[[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list, bool replaces) {
+    if (replaces) {
+        // If the directory was deleted or unmounted, the path leads elsewhere, and nothing must be created there.
+        const net::file former = co_await net::file::open(path);
+    }
     const std::vector<std::byte> only = raft::make_record(list_record_kind, 0, list.payload());
     raft::record_writer file = co_await raft::record_writer::create(path + ".next");
     co_await file.add(only);
@@ -191,7 +195,8 @@ net::task<> member_service::parts::save_lists(std::uint64_t saved) {
             continue;
         }
         const codec::raft_member_list list = exchange.latest();
-        const std::string failure = co_await failure_of(write_list_file(path(), codec::encode(list)));
+        const std::string failure =
+            co_await failure_of(write_list_file(path(), codec::encode(list), saved != 0));
         if (failure.empty()) {
             saved = list.number;
             if (saved > exchange.current().number) {

@@ -391,8 +391,9 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                                         std::function<net::task<>()> pause, journal_series series) {
     journal_content found;
     const std::vector<segment_file> all = co_await find_segments(folder, from, series, found);
-    tail_keeper tail(std::max(from - 1, found.length ? found.length->durable : 0),
-                     all.empty() ? nullptr : &all.back());
+    // The length vouches only for its own segment. If a restart has copied that one, the copy may not be durable.
+    const std::uint64_t recorded = all.empty() ? 0 : recorded_end(found, all.back().begin);
+    tail_keeper tail(std::max(from - 1, recorded), all.empty() ? nullptr : &all.back());
     found.next = from;
     for (std::size_t index = 0; index < all.size(); ++index) {
         const segment_begin& begin = all[index].begin;

@@ -191,6 +191,11 @@ net::task<> append_slowly_and_rest(journal& log) {
     co_await net::sleep_for(1min);
 }
 
+net::task<> append_without_sync(journal& log, std::size_t bytes) {
+    append(log, std::string(bytes, 'x'));
+    co_await net::sleep_for(10ms);
+}
+
 net::task<> drop_large_record_on_full_disk(journal& log, journal_lab* here) {
     net::sim::disk_plan full;
     full.capacity_bytes = 1;
@@ -363,6 +368,15 @@ BOOST_AUTO_TEST_CASE(an_idle_journal_records_its_length_even_on_a_full_disk) {
     here.lose_power();
     BOOST_TEST(here.read().size() == 3U);
     BOOST_TEST(here.content.length.value().durable == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(the_recorded_length_does_not_vouch_for_the_unsynced_copies_of_a_restart) {
+    journal_lab here;
+    here.start([](journal& log) { return commit_and_finish(log, texts(3, std::string(1000, 'x'))); });
+    // The new segment is too full to be repeated merely in order to save space.
+    here.start([](journal& log) { return append_without_sync(log, 600); });
+    BOOST_TEST(here.read().size() == 4U);
+    BOOST_TEST(here.content.tail.size() == 4U);
 }
 
 BOOST_AUTO_TEST_CASE(a_journal_is_lost_if_a_copy_replaces_its_folder) {

@@ -423,7 +423,11 @@ BOOST_AUTO_TEST_CASE(a_thousand_losses_of_power_raise_no_alarm) {
             lab.world.calm();
             lab.restart(lab[1]);
             lab.world.run_for(3s);
-            BOOST_TEST((lab.is_open(1) && !has_reported_damage(lab[1]) && !lab[1].has_said("is damaged")));
+            BOOST_TEST(lab.is_open(1));
+            BOOST_TEST(!has_reported_damage(lab[1]));
+            for (const std::string& each : lab[1].said) {
+                BOOST_TEST_REQUIRE(each.find("is damaged") == std::string::npos, each);
+            }
             writes += std::ranges::min(confirmed);
             torn_writes += lab.world.counted_on_disks().torn_writes;
         }
