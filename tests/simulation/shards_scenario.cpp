@@ -1,6 +1,6 @@
 // Shards move between nodes with disks, while clients write, read, list and back up (shards_ledger.hpp). Nodes
 // join and leave. Two can be away at once, be removed meanwhile, and return with their disk or with an empty one. A node
-// can be removed for good, and return all the same. Networks, disks and clocks fail, and all machines lose power at once,
+// can be removed for good, and return all the same. A file is deleted, cut or zeroed. Networks, disks and clocks fail, and all machines lose power at once,
 // preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
 //
 // Each answer must be right for its level, or an error. After the random faults, nodes keep coming and going; while a
@@ -368,6 +368,9 @@ private:
         const std::uint64_t event = random_.below(15);
         if (chosen.stage == machine_stage::left) {
             chosen.stage = machine_stage::member;
+        } else if (event % 2 == 0 && may_damage_file_ && can_go && chosen.is_running() &&
+                   layout_.factor > 1) {
+            damage_file(chosen);
         } else if (event < 5 && cluster_.size() < size_) {
             add_machine();
         } else if (event < 6 && can_go && list_ == list_kind::raft && chosen.options.id != 1) {
@@ -424,6 +427,15 @@ private:
         }
         own.options.directory = "/volume" + std::to_string(++own.volume);
         own.emptied_at = ledger_.now();
+    }
+
+    void damage_file(shard_machine& own) {
+        ++tallies_["damaged_files"];
+        may_damage_file_ = false;
+        world_.stop(own.machine());
+        world_.damage_any_file(own.machine(), own.options.directory);
+        // A write at the level `local` may have been on this disk alone.
+        static_cast<void>(ledger_.add_loss(own.options.id, false));
     }
 
     void bring_back(shard_machine& own) {
@@ -580,6 +592,8 @@ private:
     const std::size_t size_;
     const replication::keyspace_options layout_;
     std::uint64_t losses_left_;
+    /// A damaged node waits for intact copies, so these must exist: the damage is the only loss of its run.
+    bool may_damage_file_ = losses_left_ == 0;
     /// Raft needs frames of the usual size.
     const bool has_short_logs_;
     const bool has_zones_;

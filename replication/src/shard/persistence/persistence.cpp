@@ -62,6 +62,11 @@ private:
     codec::frame current_;
 };
 
+void append_snapshot_record(journal& to, const copy_tag& tag, std::uint64_t id) {
+    const std::array<std::span<const std::byte>, 2> pieces{tag.prefix(), std::as_bytes(std::span(&id, 1))};
+    to.append(tag.stored_kind(snapshot_record), pieces);
+}
+
 } // namespace
 
 persistence::persistence(shard_log& log, const shard_id& id, object_store& objects, replicator& delta,
@@ -85,6 +90,9 @@ void persistence::begin(journal& records, std::uint64_t copy) {
     journal_ = &records;
     tag_.copy = copy;
     outdated_rewritten_ = outdated_changes();
+    if (records.is_lost()) {
+        continuity_ = continuity::failed;
+    }
     objects_.set_disk_full(!accepts_changes());
 }
 
@@ -93,6 +101,10 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     tag_.copy = found.copy;
     if (found.snapshot) {
         set_snapshot(*found.snapshot);
+        if (!tag_.shard.is_placed()) {
+            // A crash may have lost this record. The placed shards are in the manifest that each start writes.
+            append_snapshot_record(records, tag_, snapshot_.id);
+        }
     }
     if (found.is_outdated) {
         outdated_rewritten_.reset();
@@ -133,8 +145,8 @@ void persistence::detach() noexcept {
 }
 
 bool persistence::is_healed() const {
-    // The damage is considered repaired once this node has every batch that one of its peers has.
-    return delta_.covered().leq(delta_.joined()) &&
+    // The damage is considered repaired once the copy has loaded, and has every batch that one of its peers has.
+    return is_filled_ && delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const peer_link& peer = each.second.peer;
                // Damage to a shared journal also casts doubt on the shards that were never written to.
@@ -241,6 +253,9 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
     PHOENIX_ASSERT(journal_ != nullptr, "no batch is made or received before the recovery has ended");
     try {
         logged_bytes_ += batch.bytes;
+        if (journal_->is_lost()) [[unlikely]] {
+            return;
+        }
         if (log_.is_saving_room() && !is_writing_snapshot_ && origin != self()) [[unlikely]] {
             return interrupt();
         }
@@ -363,7 +378,7 @@ void persistence::interrupt() {
 }
 
 void persistence::journal_interrupted(bool is_slow) {
-    if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed())) {
+    if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed() || journal_->is_lost())) {
         interrupt();
     }
     if (!is_slow) {
@@ -420,7 +435,7 @@ void persistence::close() noexcept {
 // --- Snapshots.
 
 bool persistence::needs_snapshot() const noexcept {
-    if (is_writing_snapshot() || delta_.is_receiving_transfer()) {
+    if (is_writing_snapshot() || delta_.is_receiving_transfer() || journal_->is_lost()) {
         return false;
     }
     const bool is_due = continuity_ != continuity::complete || has_outdated_files() || delays_release();
@@ -506,6 +521,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
         co_await net::sync_directory(log_.directory());
     }
     set_snapshot(written);
+    append_snapshot_record(*journal_, tag_, head.id);
     first_pinned_ = last_record_ >= head.next_record ? std::optional(head.next_record) : std::nullopt;
     logged_bytes_ -= logged;
     reserved_growth_ = 0;

@@ -23,19 +23,25 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
       open_shard_(std::move(open_shard)), has_peers_(has_peers) {}
 
-net::task<recovered_data> recovery::run() {
+[[gnu::cold]] net::task<recovered_data> recovery::run() {
     stored_ = co_await read_manifest(directory_);
     // The ordinary objects come first, with the node's members and formats.
     for (const auto& each : stored_.copies) {
         co_await restore_snapshot(each.second);
     }
     if (stored_.is_lost) {
-        report_damage(nullptr, "its manifest is missing or cannot be read");
+        report_damage(nullptr, directory_ + "/manifest is missing or cannot be read");
     }
     const auto visit = [this](const record& each) {
         restore(each);
     };
     found_.journal = co_await read_journal(directory_, stored_.first_record, visit);
+    for (const auto& [number, stored] : stored_.copies) {
+        if (stored.has_lost_snapshot()) {
+            report_damage(&open(stored), snapshot_path(directory_, stored.tag, stored.snapshot_id) +
+                                             " is missing or cannot be read");
+        }
+    }
     check_journal();
     for (auto& [number, copy] : copies_) {
         expect_known_types(copy);
@@ -48,15 +54,16 @@ net::task<recovered_data> recovery::run() {
     }
     const bool was_damaged = co_await exists(damage_mark(directory_));
     if (was_damaged) {
-        if (!found_.is_damaged) {
-            report_damage(&copies_.at(0), "no peer has replaced the damaged part yet");
+        if (found_.damage.empty()) {
+            report_damage(&copies_.at(0),
+                          damage_mark(directory_) + " says that no peer has replaced the damaged part yet");
         }
         // The mark does not name the copies, but one without peers would not have started with damage.
         for (auto& [number, copy] : copies_) {
             copy.found.is_damaged = copy.has_peers;
         }
     }
-    if (found_.is_damaged) {
+    if (!found_.damage.empty()) {
         // The journal is about to reuse the damaged segments. Without the mark, the next process would find no damage,
         // and take the incomplete data for a complete copy.
         co_await mark_damage();
@@ -96,17 +103,17 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
         .first->second;
 }
 
-void recovery::check_journal() {
+[[gnu::cold]] void recovery::check_journal() {
     journal_content& records = found_.journal;
     if (const std::uint64_t end = stored_.end_of_snapshots(); records.next < end) {
         // A snapshot proves that these records were durable. A restart would skip new ones with the same numbers.
         records.damaged.push_back({records.next, end - 1});
+        records.damaged_files += (records.damaged_files.empty() ? "" : ", ") + directory_ + "/segment-*";
         records.next = end;
         records.is_tail_contiguous = false;
     }
-    for (const record_range& each : records.damaged) {
-        report_damage(nullptr,
-                      fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
+    if (!records.damaged.empty()) {
+        report_damage(nullptr, "all or a part of " + records.damaged_files + " is missing or cannot be read");
     }
     expect_own(records.owner);
     const std::optional<snapshot_head>& head = stored_.copies.at(0).head;
@@ -121,7 +128,7 @@ void recovery::check_journal() {
     }
 }
 
-void recovery::finish(restored_copy& copy) {
+[[gnu::cold]] void recovery::finish(restored_copy& copy) {
     if (!copy.covered.leq(copy.delta.joined())) {
         // The objects may contain changes from batches that were not restored.
         std::vector<std::size_t> all(copy.objects.indices());
@@ -136,15 +143,11 @@ void recovery::finish(restored_copy& copy) {
     });
 }
 
-net::task<> recovery::restore_snapshot(const stored_copy& stored) {
+[[gnu::cold]] net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     if (stored.head) {
         expect_own(stored.head->owner);
     }
     restored_copy& copy = open(stored);
-    if (stored.has_lost_snapshot()) {
-        report_damage(&copy, snapshot_path(directory_, stored.tag, stored.snapshot_id) +
-                                 " is missing or cannot be read");
-    }
     if (!stored.head) {
         co_return;
     }
@@ -241,13 +244,15 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
     }
 }
 
-void recovery::report_damage(restored_copy* copy, const std::string& what) {
+[[gnu::cold]] void recovery::report_damage(restored_copy* copy, const std::string& what) {
     const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
+    // The damage may have removed all traces of a copy.
+    const bool may_hide_last_copy = copy == nullptr && !stored_.unreplicated.empty();
     for (auto& [number, each] : copies_) {
         if (copy != nullptr && copy != &each) {
             continue;
         }
-        if (!each.has_peers) {
+        if (!each.has_peers || may_hide_last_copy) {
             throw_error(
                 errc::unreadable_data,
                 fmt::format("{}. {} that could replace the data. Restore a backup, or repair the directory "
@@ -258,12 +263,12 @@ void recovery::report_damage(restored_copy* copy, const std::string& what) {
         }
         each.found.is_damaged = true;
     }
-    found_.is_damaged = true;
+    found_.damage += (found_.damage.empty() ? "" : "; ") + what;
     loop_.log(net::log_level::error, disk_component, "data_damaged", text + "; peers will repair it",
               {{"directory", directory_}, {"reason", text}});
 }
 
-net::task<> recovery::mark_damage() {
+[[gnu::cold]] net::task<> recovery::mark_damage() {
     const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
     co_await net::sync_directory(directory_);
 }
@@ -277,7 +282,7 @@ void recovery::expect_own(const journal_owner& before) const {
     }
 }
 
-void recovery::expect_known_types(const restored_copy& copy) const {
+[[gnu::cold]] void recovery::expect_known_types(const restored_copy& copy) const {
     for (const std::uint64_t type : copy.objects.skipped_types()) {
         if (copy.objects.types().find(type) == nullptr &&
             std::ranges::find(copy.former_types, type) != copy.former_types.end()) {
@@ -292,7 +297,7 @@ void recovery::expect_known_types(const restored_copy& copy) const {
     }
 }
 
-void recovery::expect_short_keys(const restored_copy& copy) const {
+[[gnu::cold]] void recovery::expect_short_keys(const restored_copy& copy) const {
     const std::size_t bytes_max = copy.delta.options().frames.key_bytes_max;
     for (std::size_t index = 0; index < copy.objects.indices(); ++index) {
         const stored_object* const object = copy.objects.table().find_at(index);

@@ -113,7 +113,7 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     work_.set();
 }
 
-net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
+[[gnu::cold]] net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
     lock_ = co_await lock_directory(directory_);
     const auto open_shard = [&](const shard_id& id, std::string name) {
         if (id.is_placed()) {
@@ -128,7 +128,7 @@ net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
     first_record_ = latest_snapshot_ = found.first_record;
     next_copy_ = found.next_copy;
     has_manifest_ = is_manifest_due_ = found.has_manifest || has_keyspaces();
-    is_damaged_ = found.is_damaged;
+    damage_ = std::move(found.damage);
     for (std::string& each : found.leftovers) {
         drops_.push_back({std::move(each), nullptr});
     }
@@ -252,7 +252,7 @@ net::task<result<>> shard_log::until_durable() {
     co_return result<>();
 }
 
-net::task<> shard_log::finish() {
+[[gnu::cold]] net::task<> shard_log::finish() {
     if (!journal_) {
         co_return;
     }
@@ -293,7 +293,7 @@ durability_status shard_log::status() const {
                           .snapshots = snapshots_,
                           .interruptions = journal_ ? journal_->interruptions() : 0,
                           .accepts_changes = true,
-                          .is_damaged = is_damaged_};
+                          .is_damaged = !damage_.empty()};
     for (const auto& [id, shard] : shards_) {
         all.snapshot_bytes += shard->snapshot().bytes;
         // There is no journal while the directory is being read, which is no sign of a full disk.
@@ -374,12 +374,16 @@ net::task<> shard_log::write_files() {
         co_await reserve();
         co_await work_.wait();
         work_.reset();
+        if (journal_->is_lost()) {
+            // The path may now lead to another directory, in which nothing must be created.
+            co_await net::sleep_until(net::no_deadline);
+        }
         const std::uint64_t overflows = journal_->overflows();
         is_writing_ = true;
         const std::string failure = co_await failure_of(write_next());
         is_writing_ = false;
         tick();
-        if (failure.empty()) {
+        if (failure.empty() || journal_->is_lost()) {
             pause = snapshot_pause_min;
             continue;
         }
@@ -432,15 +436,15 @@ net::task<> shard_log::write_next() {
         co_await checkpoint();
         has_failed_ = false;
     }
-    if (is_damaged_ &&
+    if (!damage_.empty() &&
         std::ranges::none_of(shards_, [](const auto& each) { return each.second->is_damaged(); })) {
         co_await discard_file(damage_mark(directory_));
         co_await net::sync_directory(directory_);
-        is_damaged_ = false;
+        damage_.clear();
     }
 }
 
-net::task<> shard_log::carry_forward() {
+[[gnu::cold]] net::task<> shard_log::carry_forward() {
     // The records must fit into the backlog, and must be few enough not to cause the next release.
     const std::size_t bytes_max =
         std::min<std::uint64_t>(options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4);
@@ -488,7 +492,7 @@ net::task<> shard_log::carry_forward() {
     }
 }
 
-net::task<> shard_log::checkpoint() {
+[[gnu::cold]] net::task<> shard_log::checkpoint() {
     const std::uint64_t first = first_needed();
     PHOENIX_ASSERT(first >= first_record_, "no shard needs a record that was released", first, first_record_);
     // A copy that is dropped during the write is still listed in this manifest, so it waits for the next one.
@@ -510,6 +514,7 @@ net::task<> shard_log::checkpoint() {
         const std::uint64_t bytes = 2 * encoded.size();
         co_await draw_on_reserve(bytes);
         co_await write_manifest(directory_, std::move(encoded));
+        journal_->note_start_file();
         is_manifest_due_ = next.names.size() != spaces_.size();
     }
     // Records and files go only after the manifest is durable. The previous manifest still needs them, so a crash would
@@ -534,7 +539,10 @@ net::task<> shard_log::checkpoint() {
 
 // --- Space in reserve.
 
-net::task<> shard_log::reserve() {
+[[gnu::cold]] net::task<> shard_log::reserve() {
+    if (journal_->is_lost()) {
+        co_return;
+    }
     if (ordinary().needs_reserve()) {
         const std::uint64_t growth = ordinary().plan_reserve();
         const snapshot_head last = ordinary().snapshot();
@@ -558,7 +566,8 @@ net::task<> shard_log::reserve() {
     }
 }
 
-net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual, std::uint64_t growth) {
+[[gnu::cold]] net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual,
+                                                  std::uint64_t growth) {
     const std::string failure = co_await reserve_snapshot(std::move(path), usual, growth);
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
@@ -567,7 +576,7 @@ net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual, std::
     }
 }
 
-net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
+[[gnu::cold]] net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
     if (!has_failed_ && !journal_->is_full()) {
         co_return;
     }
