@@ -7,6 +7,7 @@
 #include "base/builtin_protocol.hpp"
 #include "cluster/holder_record.hpp"
 #include "cluster/list_rules.hpp"
+#include "transport/admission.hpp"
 
 #include <fmt/format.h>
 
@@ -81,12 +82,15 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     };
     const bool has_same_members = std::ranges::equal(list.rows, current_.rows, {}, listing_of, listing_of);
     current_ = std::move(list);
-    has_adopted_ = is_unsettled_ = true;
+    is_unsettled_ = true;
     retry_due_ = {};
     // Links close first, so that nothing arrives from a former member while the node uses the new list.
     std::vector<std::pair<link_id, node_id>> closing;
     for (const auto& [id, link] : links_) {
-        if (link.is_admitted && !may_link(link.node)) {
+        // A peer may have named its list while this node had none. The next handshake refuses it with the reason.
+        const bool has_other_list = link.theirs && link.theirs->number != 0 && current_.number != 0 &&
+                                    link.theirs->cluster_id != current_.cluster_id;
+        if (has_other_list || (link.is_admitted && !may_link(link.node))) {
             closing.emplace_back(id, link.node);
         }
     }
@@ -173,13 +177,7 @@ codec::raft_member_list list_exchange::draft_first() const {
 // --- Links.
 
 bool list_exchange::may_link(node_id node) const noexcept {
-    return has_adopted_ &&
-           (current_.number == 0 || (has_member(current_, node) && has_member(current_, self_)));
-}
-
-bool list_exchange::is_foreign(const link_state& link) const noexcept {
-    return link.theirs && link.theirs->number != 0 && current_.number != 0 &&
-           link.theirs->cluster_id != current_.cluster_id;
+    return current_.number == 0 || (has_member(current_, node) && has_member(current_, self_));
 }
 
 std::optional<std::uint64_t> list_exchange::list_at(node_id node) const noexcept {
@@ -194,10 +192,7 @@ std::optional<std::uint64_t> list_exchange::list_at(node_id node) const noexcept
 void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const bool takes_part = (peer.features & codec::feature::raft_member_list) != 0;
     if (!takes_part && !may_link(peer.replica.node)) {
-        throw handshake_refused(
-            close_reason::not_member,
-            has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
-                         : fmt::format("node {} has not read its member list from disk yet", self_));
+        throw handshake_refused(close_reason::not_member, describe_refusal(current_, self_, peer.replica.node));
     }
     links_[link] = {.node = peer.replica.node,
                     .takes_part = takes_part,
@@ -226,6 +221,7 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
 }
 
 void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
+    expect_same_list(latest_.cluster_id, cluster_id, links_.at(link).node);
     if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected node {} to name no member list, or one with a cluster id and a "
@@ -256,7 +252,7 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
         adopt(std::move(*next_), out);
         next_.reset();
     }
-    if (has_adopted_ && std::exchange(is_unsettled_, false)) {
+    if (std::exchange(is_unsettled_, false)) {
         for (auto& [id, link] : links_) {
             try {
                 serve(id, link, out);
@@ -289,18 +285,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
     if (!link.takes_part) {
         return;
     }
-    if (is_foreign(link)) {
-        const std::string why =
-            fmt::format("node {} has a member list that was bootstrapped separately. Keep one "
-                        "list, and restart the nodes of the other with empty directories",
-                        link.node);
-        if (!std::exchange(link.has_logged_bootstrap, true)) {
-            out.log(net::log_level::error, "member_list_bootstrapped_twice", why, {{"peer", link.node}});
-        }
-        if (link.is_admitted) {
-            return out.fail(id, why, true);
-        }
-    } else if (link.theirs && link.theirs->number <= current_.number) {
+    if (link.theirs && link.theirs->number <= current_.number) {
         // A peer with a newer list is not admitted until this node has that list, which may have removed either of
         // them.
         if (std::max(link.theirs->number, link.list_sent) < current_.number) {
@@ -419,7 +404,7 @@ void list_exchange::send_requests(protocol_output& out) {
     }
     std::vector<link_id> usable;
     for (const auto& [id, link] : links_) {
-        if (link.theirs && !is_foreign(link)) {
+        if (link.theirs) {
             usable.push_back(id);
         }
     }

@@ -10,6 +10,10 @@
 // both sides have admitted each other. So a newcomer gets data only from nodes that count it as a member. A node
 // without a list admits every node.
 //
+// Nodes with separately bootstrapped lists refuse each other in the handshake. A node that had no list then keeps the
+// first one that it gets, and closes the links that name another. It names its own list before it passes on any data of
+// that cluster, so nothing crosses it.
+//
 // If a node's row is missing or outdated, the node keeps requesting a new one. Each attempt goes to a different peer,
 // which relays it to all of its own peers. The nodes that receive a request dial its address at once, since the voters
 // may be unable to agree on anything without that link. Not thread-safe.
@@ -86,6 +90,8 @@ public:
 
     [[nodiscard]] bool has_handed_over() const noexcept override { return has_handed_over_; }
 
+    [[nodiscard]] std::uint64_t list_id() const noexcept override { return latest_.cluster_id; }
+
     // --- The node. The functions below require that the exchange was added to a node that still exists.
 
     [[nodiscard]] node_id self() const noexcept { return self_; }
@@ -129,7 +135,6 @@ private:
         /// Never reset: a link is closed instead. `is_open` implies `is_admitted`.
         bool is_admitted = false;
         bool is_open = false;
-        bool has_logged_bootstrap = false;
     };
 
     struct outgoing_request {
@@ -152,7 +157,7 @@ private:
     void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
-    /// Throws errc::protocol_violation if a peer names a list that cannot exist.
+    /// Throws errc::protocol_violation if a peer names a list that cannot exist, and like expect_same_list().
     void check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const;
     void receive_status(link_id link, const codec::list_status& message);
     void receive_request(link_id link, const codec::list_request& message);
@@ -163,7 +168,6 @@ private:
     void serve(link_id id, link_state& link, protocol_output& out);
     void open_if_admitted(link_id id, link_state& link);
     [[nodiscard]] bool may_link(node_id node) const noexcept;
-    [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
     /// Returns the request that gives this node an up-to-date row in a list.
     [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
@@ -198,7 +202,6 @@ private:
     codec::raft_member_list latest_;
     codec::raft_member_list current_;
     std::optional<codec::raft_member_list> next_;
-    bool has_adopted_ = false;
     std::map<link_id, link_state> links_;
 
     requests collected_;

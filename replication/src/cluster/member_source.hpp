@@ -40,7 +40,7 @@ public:
     virtual void announce_feature(std::uint64_t feature) noexcept = 0;
 
     /// Replaces the members. A list with the number 0 leaves them as they are. The node is in the phase `loading` until
-    /// the first call, and whenever its list does not contain it.
+    /// the first call, and whenever its list does not contain it. It makes no handshake before the first call.
     virtual void adopt(const codec::raft_member_list& list) = 0;
 
     /// Passes a link that was held back to all protocols. If one of them throws, the link must be closed.
@@ -100,6 +100,9 @@ public:
 
     /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
+
+    /// See codec::hello::list_id. Never changes once it is not 0.
+    [[nodiscard]] virtual std::uint64_t list_id() const noexcept = 0;
 };
 
 } // namespace phoenix::replication

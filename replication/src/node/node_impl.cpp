@@ -16,6 +16,8 @@
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
 #include "node/node_metrics.hpp"
+#include "telemetry/metric_names.hpp"
+#include "transport/admission.hpp"
 #include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
 
@@ -318,7 +320,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
         children.spawn(self->log_->run());
     }
     children.spawn(self->rpc_.service()->run());
-    children.spawn(self->mesh_.run());
+    children.spawn(self->run_mesh());
     children.spawn(self->upgrades_.run());
     children.spawn(self->restore_.run());
     co_await self->stop_requested_.wait();
@@ -347,6 +349,14 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     if (self->log_) {
         co_await self->log_->finish();
     }
+}
+
+net::task<> node_impl::run_mesh() {
+    // A handshake without the id of the saved list would let a node of another cluster in.
+    if (source_ != nullptr) {
+        co_await has_read_list_.wait();
+    }
+    co_await mesh_.run();
 }
 
 net::task<> node_impl::caught_up() {
@@ -433,7 +443,8 @@ void node_impl::tick(std::optional<tick_group> only) {
         review_own_copy();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
-    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due});
+    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due,
+                           mismatch_ends_ > loop_.now() ? mismatch_ends_ : net::no_deadline});
     next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
 }
 
@@ -471,7 +482,26 @@ std::string node_impl::loading_obstacle() const {
     if (source_ == nullptr && refused_by_ != 0 && has_weight(refused_by_)) {
         return fmt::format("node {} has refused it as a non-member", refused_by_);
     }
-    return {};
+    return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
+}
+
+[[gnu::cold]] void node_impl::mismatched(const greeting& met, handshake::side side, const std::string& address) {
+    if (!shard_.is_loading() || mesh_.peers() != 0 || codec::is_admin_client(met.peer.node)) {
+        return;
+    }
+    // A node that knows its members ignores strangers that dial it. If TLS fails, the other side has not named itself.
+    const std::vector<node_id> members = others().other_members();
+    if (side == handshake::side::acceptor && has_past_ &&
+        (met.peer.node == 0 ? members.empty() : !std::ranges::binary_search(members, met.peer.node))) {
+        return;
+    }
+    // The text may come from an unauthenticated peer.
+    constexpr std::size_t quoted_bytes_max = 400;
+    const std::string_view why = met.refusal->what();
+    mismatch_ = fmt::format("no peer accepts it, and its link with {} is refused: {}", address,
+                            telemetry::printable_label(why.substr(0, quoted_bytes_max)));
+    mismatch_ends_ = net::later(loop_.now(), mesh_.retry_time_max());
+    work_.set();
 }
 
 std::string node_impl::unheard_peers() const {
@@ -641,9 +671,16 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
+    // This node may have got a list during the handshake.
+    expect_same_list(list_id(), added.peer().list_id, added.peer().replica.node);
     restore_.admit(added.peer());
     exchange_bans(added.peer());
-    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
+    const bool takes_part = (added.peer().features & codec::feature::raft_member_list) != 0;
+    if (takes_part && peers_list_id_ == 0) {
+        peers_list_id_ = added.peer().list_id;
+    }
+    mismatch_ends_ = {};
+    const bool waits = source_ != nullptr && takes_part;
     protocols_.link_up(loop_.now(), added, waits);
     try {
         if (waits) {
@@ -1009,6 +1046,7 @@ void node_impl::set_source(member_source& source) {
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {
+    has_read_list_.set();
     if (list.number != 0) {
         list_.adopt(list);
         placed_.holders().adopt(list);

@@ -154,6 +154,7 @@ private:
     void begin_incarnation(std::uint64_t incarnation);
 
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
+    [[nodiscard]] net::task<> run_mesh();
     /// Calls tick() whenever `cause` is set.
     [[nodiscard]] net::task<> tick_on(net::event* cause, std::optional<tick_group> only);
     void tick(std::optional<tick_group> only);
@@ -198,6 +199,12 @@ private:
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
     void fenced(std::uint64_t highest) override;
+    void mismatched(const greeting& met, handshake::side side, const std::string& address) override;
+
+    [[nodiscard]] std::uint64_t list_id() const noexcept override {
+        return source_ != nullptr ? source_->list_id() : peers_list_id_;
+    }
+
     [[nodiscard]] std::uint64_t kept_time() const override;
 
     [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
@@ -366,6 +373,13 @@ private:
     departure_check departures_{{loop_, shard_, placed_, protocols_, *rpc_.service(), has_past_}};
     /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
+    /// Set once `source_` has supplied the list from the disk, or has found none.
+    net::event has_read_list_;
+    /// Without `source_`: the list of the first peer that had one. Otherwise, this node could bridge two clusters.
+    std::uint64_t peers_list_id_ = 0;
+    /// The last refusal that keeps this node loading, and the time at which it lapses unless it is repeated.
+    std::string mismatch_;
+    net::monotonic_time mismatch_ends_{};
     /// The links that `source_` has not opened yet.
     std::set<link_id> held_back_;
     /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.

@@ -1,5 +1,6 @@
 #include "transport/admission.hpp"
 
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
 #include <fmt/format.h>
@@ -121,6 +122,17 @@ std::string find_unequal_limit(const admission_party& first, const admission_par
         }
     }
     return {};
+}
+
+void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer) {
+    if (own != 0 && theirs != 0 && own != theirs) {
+        throw handshake_refused(
+            close_reason::other_cluster,
+            fmt::format("expected the member list {:x}, found {:x} at node {}, which was bootstrapped "
+                        "separately: correct the peers' addresses. To move a node to the other cluster, "
+                        "restart it with an empty directory, which loses its data",
+                        own, theirs, peer));
+    }
 }
 
 } // namespace phoenix::replication

@@ -10,6 +10,7 @@
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
+#include <cstdint>
 #include <string>
 
 namespace phoenix::replication {
@@ -27,5 +28,8 @@ struct admission_party {
 /// Returns the first limit in which two members differ, with advice; empty if there is none. Batches are forwarded
 /// unchanged, so a member with a lower limit would close its links again and again.
 [[nodiscard]] std::string find_unequal_limit(const admission_party& first, const admission_party& second);
+
+/// Throws handshake_refused if both nodes know a Raft-managed member list (codec::hello::list_id), but not the same one.
+void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer);
 
 } // namespace phoenix::replication

@@ -61,6 +61,7 @@ handshake::handshake(side which, const handshake_options& options, const moment&
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
+    mine.list_id = at_.list_id;
     hello_ = codec::encode(mine, options_.frames);
     check_invariants();
 }
@@ -131,6 +132,9 @@ handshake::reaction handshake::take_hello(const codec::frame& frame) {
             close_reason::other_cluster,
             fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
+    // This precedes all checks of the node's id, which means nothing in another cluster.
+    expect_same_list(at_.list_id, theirs.list_id, node_id(theirs.node));
+    peer_.list_id = theirs.list_id;
     if (theirs.node == 0 || theirs.incarnation == 0) {
         throw handshake_refused(
             close_reason::protocol_violation,

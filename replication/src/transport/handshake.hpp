@@ -101,6 +101,8 @@ struct session_peer {
     std::uint64_t receiver_ban = 0;
     std::uint64_t backup = 0;
     bool is_restoring = false;
+    /// As in the peer's codec::hello.
+    std::uint64_t list_id = 0;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };
@@ -130,6 +132,8 @@ public:
         std::function<codec::admission_terms(node_id node)> terms_for = {};
         /// Returns the formats of this side's data (base/format_rules.hpp). If empty, they are not compared.
         std::function<std::vector<codec::data_format>()> formats = {};
+        /// See codec::hello::list_id.
+        std::uint64_t list_id = 0;
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `options` and everything

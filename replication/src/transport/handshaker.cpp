@@ -50,6 +50,22 @@ constexpr std::size_t mismatches_max = 64;
     return failure;
 }
 
+/// True if the peer has not answered. During a TLS handshake, that is reported like a refusal.
+[[nodiscard]] bool is_unanswered(const std::exception_ptr& failure) {
+    const auto error = failure_as<std::system_error>(failure);
+    return error && (error->code() == net::errc::timed_out || error->code() == net::errc::end_of_stream ||
+                     error->code() == net::tls_errc::truncated ||
+                     error->code() == net::tls_errc::handshake_timed_out);
+}
+
+/// Incompatible releases, bans and backups are left out: the node weighs these refusals by rules of their own.
+[[nodiscard]] bool is_due_to_settings(close_reason reason) noexcept {
+    using enum close_reason;
+    return reason == wire_version || reason == other_cluster || reason == wrong_proof ||
+           reason == unprotected || reason == tls_failed || reason == wrong_certificate ||
+           reason == restrictive || reason == unequal_limits;
+}
+
 /// Returns the final frames to send after a failed handshake; none if the peer refused this node or has gone.
 [[nodiscard]] std::vector<codec::frame> parting_after(const handshake& state,
                                                       const std::exception_ptr& failure) {
@@ -101,6 +117,7 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
                                       admission admit) {
     attempt with(frames, side, secret, std::move(admit));
     greeting met;
+    bool has_answered = true;
     if (side == handshake::side::dialer) {
         storm_.begin_dial(loop_.now());
     }
@@ -111,6 +128,7 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
             met.welcomed = with.state->peer();
         }
     } catch (...) {
+        has_answered = !is_unanswered(std::current_exception());
         met.failure = as_refusal(std::current_exception(), with.is_in_tls);
     }
     if (side == handshake::side::dialer) {
@@ -149,6 +167,7 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
         }
     }
     met.refusal = failure_as<handshake_refused>(met.failure);
+    met.is_mismatch = met.refusal && has_answered && is_due_to_settings(met.refusal->reason());
     met.is_self = met.refusal && met.refusal->reason() == close_reason::own_node &&
                   met.refusal->highest_incarnation() == with.incarnation;
     co_return met;
@@ -198,6 +217,7 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     handshake::moment at;
     at.time_us = view_.kept_time();
     at.secret = with.secret;
+    at.list_id = view_.list_id();
     at.channel = frames.connection().channel();
     at.terms_for = [this, side = with.side](node_id node) {
         codec::admission_terms terms = view_.terms_for(node, side);

@@ -54,6 +54,9 @@ public:
 
     /// See handshake::moment::formats.
     [[nodiscard]] virtual std::vector<codec::data_format> offered_formats() const { return {}; }
+
+    /// See codec::hello::list_id.
+    [[nodiscard]] virtual std::uint64_t list_id() const noexcept { return 0; }
 };
 
 struct greeting {
@@ -69,6 +72,8 @@ struct greeting {
     std::optional<handshake_refused> refusal{};
     /// The exception that ended the handshake; null if it succeeded.
     std::exception_ptr failure{};
+    /// True if `refusal` is due to the settings of the two sides, so that it will be repeated until one of them changes.
+    bool is_mismatch = false;
 
     /// True if the handshake was refused only because another connection is used instead. An unauthenticated peer's
     /// claim of that does not count: it would hide a failure from the log.

@@ -78,6 +78,11 @@ public:
         return handshaker_.mismatches();
     }
 
+    /// An upper bound for the time between two handshakes with a peer that is running, but refused.
+    [[nodiscard]] net::nanoseconds retry_time_max() const noexcept {
+        return 2 * state_.options.longest_pause + state_.options.handshake_deadline;
+    }
+
     /// True if refusals() lists the node.
     [[nodiscard]] bool is_refused(node_id node) const noexcept { return state_.refusals.contains(node); }
 

@@ -111,6 +111,9 @@ net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint w
     if (met.refusal) {
         state_.check_fenced(*met.refusal);
     }
+    if (met.is_mismatch) {
+        state_.handler.mismatched(met, handshake::side::dialer, where.to_string());
+    }
     dial_result result;
     result.is_self = met.is_self;
     if (met.is_proven) {

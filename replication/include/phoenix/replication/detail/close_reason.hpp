@@ -25,7 +25,7 @@ enum class close_reason : std::uint16_t {
     leaving = 0,        ///< the node shuts down
     protocol_violation, ///< the peer sent an invalid frame, or exceeds a limit
     wire_version,       ///< the two sides have no version of the protocol in common
-    other_cluster,      ///< the clusters have different names
+    other_cluster,      ///< the clusters have different names, or were bootstrapped separately
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
     fenced = 7,         ///< the peer has just started, but a later process with its node id is known
