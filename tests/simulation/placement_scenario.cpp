@@ -55,7 +55,7 @@ public:
           keeps_members_(random_.below(3) == 0),
           size_(initial_members_ + (keeps_members_ ? 1 : random_.between(1, 3))),
           layout_{"placed", static_cast<std::uint32_t>(random_.between(1, 8)),
-                  random_.below(2) == 0 ? 3 : static_cast<std::uint32_t>(random_.between(1, 4))},
+                  random_.below(2) == 0 ? 3 : static_cast<std::uint32_t>(random_.between(2, 4))},
           has_small_frames_(random_.below(2) == 0),
           cluster_(options.seed, options.adjusted(draw_plan(options.seed)), options.journal) {
         while (cluster_.size() < initial_members_) {
@@ -251,6 +251,7 @@ private:
     void converge() {
         cluster_.blame(cluster_.repeat(placement_healing_max, [this] {
             std::ranges::for_each(cluster_, [this](const placed_machine& each) { maintain(each); });
+            accept_losses();
             world_.run_for(100ms);
             judge_copies();
             return find_unfinished();
@@ -267,6 +268,22 @@ private:
             each->admin().stop_dialling(leaver_->address());
         }
         cluster_.revive(each);
+    }
+
+    /// Follows the advice for a shard that has lost all copies. maintain() starts the node again.
+    void accept_losses() {
+        for (const placed_machine& each : cluster_) {
+            for (std::uint32_t shard = 0; each.is_running() && shard < layout_.shards; ++shard) {
+                const node_id named = each.placed->space.status(shard).lost_with;
+                if (named != 0 && named != each.options.id) {
+                    world_.kill(cluster_[named].machine());
+                    world_.run_for(100ms);
+                    forgetters_[each.options.id].request(named, replication::departure::with_loss);
+                    world_.run_for(1s);
+                    return;
+                }
+            }
+        }
     }
 
     [[nodiscard]] std::string find_unfinished() const {

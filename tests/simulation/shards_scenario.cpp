@@ -462,6 +462,27 @@ private:
         }
     }
 
+    /// Gives up the node that has lost the last copy of a shard, one at a time.
+    void accept_losses() {
+        if (count(machine_stage::member) + count(machine_stage::left) < cluster_.size()) {
+            return;
+        }
+        for (const shard_machine& each : cluster_) {
+            for (std::uint32_t shard = 0; each.is_running() && shard < layout_.shards; ++shard) {
+                if (const node_id named = each.placed->space.status(shard).lost_with) {
+                    if (std::ranges::none_of(cluster_, &shard_machine::volume)) {
+                        return ledger_.fail(fmt::format("shard {} counts as lost, but no disk was", shard));
+                    }
+                    ++tallies_["lost_last_copies"];
+                    cluster_[named].stage = machine_stage::lost;
+                    cluster_[named].refusals = 0;
+                    world_.lose_power(cluster_[named].machine());
+                    return configure_members();
+                }
+            }
+        }
+    }
+
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
         const replication::node_status status = own->status(replication::status_scope::brief);
         return status.is_fenced || (status.durability && status.durability->needs_restart) ||
@@ -532,6 +553,7 @@ private:
     /// Waits until all work is done, and judges the copies.
     void converge() {
         ledger_.fail(cluster_.repeat(shards_healing_max, [this] {
+            accept_losses();
             attend();
             pass(250ms);
             return ledger_.failure().empty() ? find_unfinished() : "";

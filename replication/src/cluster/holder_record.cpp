@@ -58,15 +58,19 @@ bool holder_record::is_up_to_date() const {
            row->holdings == own();
 }
 
-bool holder_record::was_holder(std::uint64_t keyspace, std::uint32_t shard) const {
-    const auto found = former_.find(keyspace);
-    return found != former_.end() && std::ranges::binary_search(found->second, shard);
+std::vector<node_id> holder_record::at_start(std::uint64_t keyspace, std::uint32_t shard) const {
+    std::vector<node_id> found;
+    for (const codec::list_row& each : first_list_.rows) {
+        if (each.claim != 0 && may_hold(each, keyspace, shard)) {
+            found.push_back(node_id(each.node));
+        }
+    }
+    return found;
 }
 
 void holder_record::adopt(const codec::raft_member_list& list) {
-    if (const codec::list_row* const row = find_row(list, members_.self());
-        row != nullptr && list_.number == 0) {
-        former_ = row->holdings;
+    if (list_.number == 0) {
+        first_list_ = list;
     }
     list_ = list;
 }

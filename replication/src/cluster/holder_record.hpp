@@ -51,9 +51,6 @@ public:
     /// True if this node's row in the list needs no change.
     [[nodiscard]] bool is_up_to_date() const;
 
-    /// True if an earlier process of this node was a holder of the shard when it ended. Needs a Raft-managed list.
-    [[nodiscard]] bool was_holder(std::uint64_t keyspace, std::uint32_t shard) const;
-
     // --- All nodes.
 
     void adopt(const codec::raft_member_list& list);
@@ -61,6 +58,9 @@ public:
     /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
     /// never heard of are included.
     [[nodiscard]] std::vector<node_id> of(std::uint64_t keyspace, std::uint32_t shard) const;
+
+    /// Returns the nodes that named the shard in the first Raft-managed list that this process has adopted, ascending.
+    [[nodiscard]] std::vector<node_id> at_start(std::uint64_t keyspace, std::uint32_t shard) const;
 
 private:
     /// The claim of a process that has not called renew(). It accepts an equal row of an earlier process.
@@ -72,8 +72,7 @@ private:
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;
-    /// This node's shards in the first list that this process has adopted.
-    codec::shard_sets former_;
+    codec::raft_member_list first_list_;
 };
 
 } // namespace phoenix::replication

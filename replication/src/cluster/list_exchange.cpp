@@ -192,7 +192,8 @@ std::optional<std::uint64_t> list_exchange::list_at(node_id node) const noexcept
 void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const bool takes_part = (peer.features & codec::feature::raft_member_list) != 0;
     if (!takes_part && !may_link(peer.replica.node)) {
-        throw handshake_refused(close_reason::not_member, describe_refusal(current_, self_, peer.replica.node));
+        throw handshake_refused(close_reason::not_member,
+                                describe_refusal(current_, self_, peer.replica.node));
     }
     links_[link] = {.node = peer.replica.node,
                     .takes_part = takes_part,

@@ -256,6 +256,14 @@ void keyspace_machine::abandon_own_requests() noexcept {
 void keyspace_machine::attach_disk() {
     if (shard_log* const log = shared().node.log) {
         log->add_keyspace(id(), {options().name, options().shards, options().factor > 1});
+    } else if (shared().node.loop != nullptr && options().factor == 1 && !options().is_cache) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format("opening keyspace '{}': expected a node with a directory for factor 1, found "
+                        "none, so each restart would lose data. Set node_options::directory, or raise "
+                        "the factor, which may exceed the number of nodes. If the objects can be made "
+                        "again, set keyspace_options::is_cache",
+                        options().name));
     }
 }
 
@@ -482,6 +490,8 @@ std::string keyspace_machine::describe_replicas(std::uint32_t number) const {
               space_.awaited);
     if (const std::vector<node_id> absent = shard(number).absent_holders(); !absent.empty()) {
         text += "; " + advice_on_holders(absent);
+    } else if (const node_id lost_with = shard(number).lost_with()) {
+        text += "; " + advice_on_loss(lost_with);
     }
     return text;
 }

@@ -50,7 +50,8 @@ public:
 
     /// Destroys the copies, since their node is about to be destroyed.
     void detach() noexcept;
-    /// Calls shard_log::add_keyspace(). Does nothing without a node, or if the node has no directory.
+    /// Calls shard_log::add_keyspace(). Does nothing without a node. If the node has no directory, throws
+    /// errc::invalid_options for a keyspace that needs one.
     void attach_disk();
 
     /// Appends announcements to `out`. All other output goes to service_state::out.

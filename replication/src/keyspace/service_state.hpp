@@ -138,6 +138,8 @@ struct keyspace_state {
     /// have announced no view at all.
     std::vector<node_id> awaited = {};
     std::vector<node_id> unreachable = {};
+    /// True if the node's disk had a copy of some shard that had been open.
+    bool was_on_disk = false;
     /// The number of shards that are receiving their first data; at most keyspace_tuning::moves_max.
     std::size_t moves = 0;
     /// The steps that listings may still take in this tick. The shards share them, since a listing asks many at once.

@@ -140,6 +140,13 @@ bool shard_quorum::has_census(const answers& heard) {
     });
 }
 
+bool shard_quorum::has_heard_all_peers() {
+    question_ = question_ != 0 ? question_ : space_.ask();
+    return std::ranges::all_of(space_.links, [this](const auto& each) {
+        return each.second.view == 0 || each.second.answer >= question_;
+    });
+}
+
 // --- Rounds.
 
 void shard_quorum::restart() noexcept {

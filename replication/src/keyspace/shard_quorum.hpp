@@ -59,6 +59,9 @@ public:
     /// channels lead to. A cache gives up if it `is_late`.
     [[nodiscard]] bool may_open(bool is_late);
 
+    /// True once all peers with the keyspace have answered a question, and so have announced what they knew then.
+    [[nodiscard]] bool has_heard_all_peers();
+
     /// True if the last decision of this copy of a cache was made without evidence.
     [[nodiscard]] bool has_given_up() const noexcept { return has_given_up_; }
 

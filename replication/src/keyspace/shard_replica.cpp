@@ -48,8 +48,9 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 //   it had confirmed only in memory. To fetch these, it waits until all members have announced the same placement, but
 //   only until the load timeout. If the other copies with such a write are cut off, a majority read can miss it.
 // - *After a move*, the new copy has nothing. It needs the answers of a quorum, or of all holders
-//   (shard_quorum::may_open). In the second case, it opens with whatever has survived, which may be nothing. It waits
-//   without a limit, unless the keyspace is a cache (keyspace_options::is_cache).
+//   (shard_quorum::may_open). In the second case, it opens with whatever has survived. If no whole copy has, it stays
+//   closed until that loss is accepted (loss_watch.hpp). It waits without a limit, unless the keyspace is a cache
+//   (keyspace_options::is_cache).
 // - *After an emptied or damaged disk*, or a restart without a disk, it needs the same. This copy may have confirmed
 //   writes that it has lost. If it opened at once, it could complete a majority in which no copy has them.
 //
@@ -137,7 +138,53 @@ bool shard_replica::may_finish_loading() {
         return false;
     }
     const bool is_late = load_deadline_ <= space_.shared.node.loop->now();
-    return (is_intact() && (space_.awaited.empty() || is_late)) || quorum_->may_open(is_late);
+    if (is_intact() && (space_.awaited.empty() || is_late)) {
+        return true;
+    }
+    return quorum_->may_open(is_late) &&
+           (space_.options.is_cache || is_whole() || losses_.has_whole_peer() || may_begin_anew(is_late));
+}
+
+bool shard_replica::may_begin_anew(bool is_late) {
+    // With a Raft-managed list, the census has heard only the holders, and these may all have lost their memory. A new
+    // keyspace must not wait for an absent member, but a node that has held the shard before has reason to.
+    const auto has_held_shard = [this] {
+        return std::ranges::binary_search(space_.shared.node.placed->holders().at_start(space_.id, number_),
+                                          space_.shared.self.node);
+    };
+    return (space_.unreachable.empty() || (is_late && !has_held_shard())) && quorum_->has_heard_all_peers() &&
+           losses_.missed_node() == 0;
+}
+
+bool shard_replica::is_whole() const noexcept {
+    const filled* const own = std::get_if<filled>(&life_);
+    return own != nullptr && own->is_whole;
+}
+
+node_id shard_replica::lost_with() const {
+    if (space_.options.is_cache || stage() == copy_stage::loaded || !servers_.empty() || is_whole() ||
+        losses_.has_whole_peer()) {
+        return 0;
+    }
+    const node_id missed = losses_.missed_node();
+    return missed != 0 && absent_holders().empty() ? missed : node_id();
+}
+
+void shard_replica::watch_for_loss() {
+    if (stage() == copy_stage::loaded) {
+        filled& own = std::get<filled>(life_);
+        own.may_replace_lost_copy =
+            own.may_replace_lost_copy && (space_.shared.members.size() == 1 || !space_.unreachable.empty());
+        // A copy confirms only once it is on its disk, so a crash cannot pass for a loss.
+        own.is_whole =
+            own.is_whole || (!own.may_replace_lost_copy && quorum_->may_confirm(space_.shared.self.node));
+        has_reported_loss_ = false;
+    }
+    losses_.update(is_whole());
+    if (const node_id node = is_replica_ && !has_reported_loss_ ? lost_with() : node_id()) {
+        has_reported_loss_ = true;
+        log(net::log_level::error, "shard_lost", "this copy stays closed; " + advice_on_loss(node));
+    }
 }
 
 bool shard_replica::is_intact() const {
@@ -201,6 +248,9 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
         peers_.at(link).has_data()) {
         close(now);
     }
+    if (is<filled>() && std::get<filled>(life_).may_replace_lost_copy && theirs.missed_node != 0) {
+        close(now);
+    }
     if (theirs.serves) {
         servers_.insert(link);
     } else {
@@ -249,6 +299,9 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
             advance(now, is_in_use);
         }
     }
+    if (needs_review_) {
+        watch_for_loss();
+    }
     net::monotonic_time due = net::no_deadline;
     if (copy_ != nullptr) {
         const bool was_loading = copy_->data().is_loading();
@@ -267,6 +320,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         due = std::min(due, space_.shared.next_move);
     }
     const codec::announced_copy before = std::exchange(announced_, describe());
+    announced_.is_whole = is_whole();
+    losses_.describe(announced_);
     const bool has_changed = before != announced_;
     if (std::exchange(needs_review_, has_changed) || has_changed) {
         announce(outgoing);
@@ -308,7 +363,6 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
 
 void shard_replica::create_copy(net::monotonic_time now) {
     const service_state& shared = space_.shared;
-    has_lost_copy_ = incarnation_ == 0 && shared.node.placed->holders().was_holder(space_.id, number_);
     shared.node.placed->holders().add(space_.id, number_);
     host(now, shared.node.placed->create({space_.id, space_.options.shards, number_}, space_.name_of(number_),
                                          shared.options.log_bytes_max, incarnation_));
@@ -327,8 +381,10 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
 
 void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     host(now, std::move(placed));
-    life_ = filled{.intact_with =
-                       copy_->data().disk()->is_filled() ? std::optional(batch_vector()) : std::nullopt};
+    const bool was_open = copy_->data().disk()->is_filled();
+    life_ =
+        filled{.intact_with = was_open ? std::optional(batch_vector()) : std::nullopt, .is_whole = was_open};
+    space_.was_on_disk = space_.was_on_disk || was_open;
     restored_ = copy_->data().delta().joined();
 }
 
@@ -365,6 +421,9 @@ void shard_replica::renew_incarnation() {
     if (filled* const own = std::get_if<filled>(&life_); own != nullptr && own->intact_with) {
         own->intact_with->merge(copy_->data().delta().joined());
     }
+    if (filled* const own = std::get_if<filled>(&life_)) {
+        own->is_whole = false;
+    }
     overtake(0);
 }
 
@@ -381,7 +440,7 @@ void shard_replica::overtake(std::uint64_t highest) {
 void shard_replica::close(net::monotonic_time now) {
     if (filled* const own = std::get_if<filled>(&life_)) {
         own->intact_with.reset();
-        own->has_opened_alone = false;
+        own->has_opened_alone = own->may_replace_lost_copy = false;
     }
     if (!copy_->data().is_stopping()) {
         copy_->data().suspend();
@@ -420,8 +479,9 @@ void shard_replica::advance_filling(net::monotonic_time now) {
         }
     }
     if (from->has && from->has->leq(progress.joined())) {
+        const bool is_from_whole = peers_.at(from->link).theirs.is_whole;
         release_source();
-        life_ = filled{};
+        life_ = filled{.is_whole = is_from_whole};
     }
 }
 
@@ -484,14 +544,11 @@ void shard_replica::end_loading() {
     ++space_.counters.loaded;
     if (!own.intact_with) {
         own.has_opened_alone = space_.shared.members.size() == 1;
+        own.may_replace_lost_copy = own.has_opened_alone && !own.is_whole && !space_.options.is_cache;
         if (quorum_->has_given_up()) {
             ++space_.counters.opened_without_evidence;
             log(net::log_level::warning, "shard_opened_without_evidence",
                 "this cache goes on without holders that may have more data");
-        } else if (std::exchange(has_lost_copy_, false) && copy_->data().delta().joined().empty() &&
-                   !has_loaded_peer()) {
-            log(net::log_level::warning, "shard_lost",
-                "this node has lost its copy, and no holder has any data, so the shard starts empty");
         }
     }
     own.intact_with.emplace();
@@ -851,7 +908,8 @@ shard_status shard_replica::status() const {
     shard_status now{.role = role(),
                      .replicas = replicas_,
                      .objects = copy_ != nullptr ? copy_->data().objects().size() : 0,
-                     .missing = missing_copies()};
+                     .missing = missing_copies(),
+                     .lost_with = lost_with()};
     if (copy_ != nullptr) {
         replication::detail::shard& data = copy_->data();
         now.is_idle = counts_here() && data.progress().is_asleep() && data.repairs().is_asleep();
@@ -871,7 +929,10 @@ void shard_replica::add_status(keyspace_status& sum) const {
     sum.loading += own.role == shard_role::loading ? 1 : 0;
     sum.holding += own.role == shard_role::holding ? 1 : 0;
     sum.leaving += own.role == shard_role::leaving ? 1 : 0;
-    for (const node_id node : own.role == shard_role::loading ? absent_holders() : std::vector<node_id>()) {
+    const std::vector<node_id> awaited = own.role != shard_role::loading ? std::vector<node_id>()
+                                         : own.lost_with != 0            ? std::vector{own.lost_with}
+                                                                         : absent_holders();
+    for (const node_id node : awaited) {
         if (std::ranges::count(sum.awaited_holders, node) == 0) {
             sum.awaited_holders.push_back(node);
         }

@@ -12,6 +12,7 @@
 #pragma once
 
 #include "cluster/identity_watch.hpp"
+#include "keyspace/loss_watch.hpp"
 #include "keyspace/service_state.hpp"
 #include "keyspace/shard_copy.hpp"
 #include "keyspace/shard_peer.hpp"
@@ -82,6 +83,9 @@ public:
     /// Returns the other holders that have announced nothing, ascending.
     [[nodiscard]] std::vector<node_id> absent_holders() const;
 
+    /// See shard_status::lost_with.
+    [[nodiscard]] node_id lost_with() const;
+
     /// True if this node is a replica, and has loaded.
     [[nodiscard]] bool counts_here() const noexcept {
         return is_replica_ && stage() == codec::copy_stage::loaded;
@@ -151,6 +155,10 @@ private:
         std::optional<batch_vector> intact_with = {};
         /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
         bool has_opened_alone = false;
+        /// True from such an opening until all other members have announced whether they miss an earlier copy.
+        bool may_replace_lost_copy = false;
+        /// See loss_watch.hpp.
+        bool is_whole = false;
         /// Set while the copy refuses writes, because this node is about to drop it.
         std::optional<replication::detail::shard::departure_state> departure = {};
     };
@@ -166,6 +174,7 @@ private:
     /// Null unless a source is filling the copy.
     [[nodiscard]] const source* find_source() const noexcept;
     [[nodiscard]] bool is_departing() const noexcept;
+    [[nodiscard]] bool is_whole() const noexcept;
     /// Precondition: this node has a copy.
     [[nodiscard]] bool is_responsible() const noexcept;
 
@@ -203,6 +212,8 @@ private:
     void watch_identity(net::monotonic_time now);
     /// True if the copy is counted, has been open before, and has lost none of its batches since.
     [[nodiscard]] bool is_intact() const;
+    /// True if no member knows of a whole copy that is lost. Precondition: this node sees none.
+    [[nodiscard]] bool may_begin_anew(bool is_late);
     [[nodiscard]] bool has_restored_batches(link_id link) const;
     /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
     void forget_restored_batches();
@@ -210,6 +221,7 @@ private:
     void close(net::monotonic_time now);
     void end_loading();
     void warn_of_absent_holders();
+    void watch_for_loss();
     void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
@@ -240,6 +252,7 @@ private:
     bool is_replica_ = false;
     shard_peers peers_;
     std::set<link_id> servers_;
+    loss_watch losses_{space_, number_, peers_, replicas_};
     /// The result of describe() at the last announce().
     codec::announced_copy announced_;
     bool needs_review_ = true;
@@ -266,8 +279,8 @@ private:
     bool is_running_ = false;
     /// True once the log has said that the copy waits for absent holders.
     bool has_warned_ = false;
-    /// True if an earlier process was a holder, but has left no copy on the disk.
-    bool has_lost_copy_ = false;
+    /// True once the log has said that the last copy is lost.
+    bool has_reported_loss_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
     /// The last token of each copy that this process has filled and dropped, by its last incarnation. Merged, they would

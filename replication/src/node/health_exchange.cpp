@@ -243,7 +243,8 @@ private:
             if (shards++ == 0 || number == 0) {
                 report.keyspaces.push_back({space.name, space.factor, number, {}, space.is_cache});
             }
-            report.keyspaces.back().shards.push_back({status.role, std::move(status.replicas)});
+            report.keyspaces.back().shards.push_back(
+                {status.role, std::move(status.replicas), status.lost_with});
         };
         if (services_.visit_shards) {
             services_.visit_shards(page * shards_per_health_page, shards_per_health_page, add_shard);

@@ -561,6 +561,15 @@ private:
                             "the only copy of " + name + " is not on a disk: let the node leave instead");
             }
         }
+        for (const auto& [node, own] : seen) {
+            if (own->lost_with != 0 && serving.empty()) {
+                return {
+                    down, own->lost_with,
+                    fmt::format("has lost the last copy (to go on, stop node {0}, run `phoenix-admin members "
+                                "remove {0} --accept-loss`, and start it again empty)",
+                                own->lost_with)};
+            }
+        }
         if (copies.empty()) {
             return {down, node_id(), replicas.alive.empty() ? "has no copy" : "has no copy that has loaded"};
         }

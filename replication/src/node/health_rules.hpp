@@ -67,6 +67,7 @@ struct shard_report {
 
     shard_role role = shard_role::none;
     std::vector<node_id> replicas = {};
+    node_id lost_with = 0;
 };
 
 /// Consecutive shards of a keyspace.

@@ -485,7 +485,8 @@ std::string node_impl::loading_obstacle() const {
     return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
 }
 
-[[gnu::cold]] void node_impl::mismatched(const greeting& met, handshake::side side, const std::string& address) {
+[[gnu::cold]] void node_impl::mismatched(const greeting& met, handshake::side side,
+                                         const std::string& address) {
     if (!shard_.is_loading() || mesh_.peers() != 0 || codec::is_admin_client(met.peer.node)) {
         return;
     }
@@ -496,10 +497,8 @@ std::string node_impl::loading_obstacle() const {
         return;
     }
     // The text may come from an unauthenticated peer.
-    constexpr std::size_t quoted_bytes_max = 400;
-    const std::string_view why = met.refusal->what();
     mismatch_ = fmt::format("no peer accepts it, and its link with {} is refused: {}", address,
-                            telemetry::printable_label(why.substr(0, quoted_bytes_max)));
+                            telemetry::printable_label(met.refusal->what()));
     mismatch_ends_ = net::later(loop_.now(), mesh_.retry_time_max());
     work_.set();
 }
@@ -901,7 +900,9 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
     if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
         return refuse("is running: stop it first");
     }
-    if (!list_.configured().empty() && (list_.is_listed(plan.node) || is_for_now)) {
+    // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
+    if (!list_.configured().empty() && plan.kind != departure::with_loss &&
+        (list_.is_listed(plan.node) || is_for_now)) {
         return refuse(
             "cannot be forgotten in this way, since the members are configured: restart them without its "
             "id, and then forget it for good");

@@ -129,8 +129,8 @@ void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer) {
         throw handshake_refused(
             close_reason::other_cluster,
             fmt::format("expected the member list {:x}, found {:x} at node {}, which was bootstrapped "
-                        "separately: correct the peers' addresses. To move a node to the other cluster, "
-                        "restart it with an empty directory, which loses its data",
+                        "separately: correct the peers' addresses, or give up a node's data by emptying its "
+                        "directory",
                         own, theirs, peer));
     }
 }

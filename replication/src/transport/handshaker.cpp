@@ -53,9 +53,9 @@ constexpr std::size_t mismatches_max = 64;
 /// True if the peer has not answered. During a TLS handshake, that is reported like a refusal.
 [[nodiscard]] bool is_unanswered(const std::exception_ptr& failure) {
     const auto error = failure_as<std::system_error>(failure);
-    return error && (error->code() == net::errc::timed_out || error->code() == net::errc::end_of_stream ||
-                     error->code() == net::tls_errc::truncated ||
-                     error->code() == net::tls_errc::handshake_timed_out);
+    return error &&
+           (error->code() == net::errc::timed_out || error->code() == net::errc::end_of_stream ||
+            error->code() == net::tls_errc::truncated || error->code() == net::tls_errc::handshake_timed_out);
 }
 
 /// Incompatible releases, bans and backups are left out: the node weighs these refusals by rules of their own.

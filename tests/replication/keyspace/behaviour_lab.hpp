@@ -223,7 +223,13 @@ struct state_kind {
             [factor](node& self) {
                 return std::make_unique<placed_adapter>(self, keyspace_options{"lab", 4, factor});
             },
-            is_user_a_replica};
+            is_user_a_replica,
+            [factor](test_node& added) {
+                added.types.add<words>();
+                if (factor == 1) {
+                    added.options.directory = "/";
+                }
+            }};
 }
 
 /// Returns the words in ascending order, each after a sign.

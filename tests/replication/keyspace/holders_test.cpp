@@ -170,10 +170,9 @@ BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
 BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_shard) {
     holders_lab here(5, 1, true);
     here.switch_off({4, 5});
+    BOOST_TEST_REQUIRE(here.remove(1, 4, departure::with_loss).is_ok());
     here.start_empty(here[4]);
     BOOST_TEST(here.status(4).holding > 0U);
-    BOOST_TEST(has_logged(here[4], "shard_lost"));
-    BOOST_TEST(!has_logged(here[1], "shard_lost"));
     BOOST_TEST(here.status(4).loading == 0U);
     for (std::uint32_t shard = 0; shard < 16; ++shard) {
         const shard_status status = here.placed(1)->space.status(shard);
@@ -217,6 +216,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_waits_for_its_copy_to_confirm_is_answered_as_s
         BOOST_TEST_INFO_SCOPE("turns " << turns);
         lab here;
         here.factor = 1;
+        here.is_cache = true;
         test_node& only = here.add_host(no_service);
         here.restart(only);
         here.await([&] { return only.is_running() && here.placed(1)->space.status().unavailable == 0; });

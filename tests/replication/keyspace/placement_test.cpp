@@ -62,8 +62,9 @@ struct placed_program {
 /// Nodes with the ids 1, 2, ... in a full mesh, each with one keyspace.
 class placement_lab : public testing::test_cluster {
 public:
-    placement_lab(std::uint64_t count, std::uint32_t factor, std::uint32_t shards = 8)
-        : layout{"lab", shards, factor}, initial_members_(count) {
+    /// With factor 1, the nodes have disks, unless the keyspace is a cache.
+    placement_lab(std::uint64_t count, std::uint32_t factor, std::uint32_t shards = 8, bool is_cache = false)
+        : layout{"lab", shards, factor, nullptr, is_cache}, initial_members_(count) {
         while (nodes().size() < count) {
             add_member();
         }
@@ -75,6 +76,10 @@ public:
         const node_id id(nodes().size() + 1);
         testing::test_node& added =
             add(options(id, addresses(std::max<std::uint64_t>(id, initial_members_))));
+        if (layout.factor == 1 && !layout.is_cache) {
+            added.options.directory = "/";
+            added.options.tuning.durability.journal.segment_bytes = 32UL * 1024;
+        }
         renew(id);
         return added;
     }
@@ -296,7 +301,8 @@ BOOST_AUTO_TEST_CASE(keyspaces_with_different_factors_share_a_node) {
     placement_lab here(3, 3);
     std::map<std::uint64_t, keyspace*> single;
     for (const node_id id : {1, 2, 3}) {
-        single[id] = &here[id].service.add_keyspace({"single", 4, 1});
+        single[id] =
+            &here[id].service.add_keyspace({.name = "single", .shards = 4, .factor = 1, .is_cache = true});
     }
     here.settle_shards();
     BOOST_TEST(static_cast<bool>(here.await(
@@ -380,7 +386,7 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
 }
 
 BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_shard) {
-    placement_lab here(1, 1, 1);
+    placement_lab here(1, 1, 1, true);
     here.at(1).types.add<brittle_flag>("flag");
     const auto set = here[1].space.define_change<brittle_flag, bool>(
         "set", [](brittle_flag& flag, const crdt::replica_id&, bool is_set) {
@@ -405,7 +411,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
 }
 
 BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
-    placement_lab here(2, 1, 1);
+    placement_lab here(2, 1, 1, true);
     for (const node_id id : {1, 2}) {
         here.at(id).options.tuning.session.bulk_bytes_max = 1;
         here.at(id).options.tuning.delta.buffer_bytes_max = here.at(id).options.tuning.delta.window_bytes =
@@ -825,7 +831,7 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
-    placement_lab here(2, 1);
+    placement_lab here(2, 1, 8, true);
     BOOST_CHECK_EXCEPTION(here[1].service.add_keyspace({"lab"}), std::system_error,
                           is_invalid("unused name"));
     BOOST_CHECK_EXCEPTION(here[1].service.add_keyspace({"x", 0}), std::system_error, is_invalid("shards"));
@@ -857,7 +863,7 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
 }
 
 BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_shrink_or_move) {
-    placement_lab lab(2, 1);
+    placement_lab lab(2, 1, 8, true);
     lab.at(2).options.memory_max = 16UL << 20;
     lab.settle_shards();
     const auto define_clear = [&](node_id id) {

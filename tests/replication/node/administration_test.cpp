@@ -109,7 +109,7 @@ BOOST_FIXTURE_TEST_CASE(a_list_has_each_packed_object_once_and_marks_values_that
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_shows_its_shards_and_names_the_nodes_that_have_the_others, admin_lab) {
-    const keyspace_options layout{.name = "carts", .shards = 1, .factor = 1};
+    const keyspace_options layout{.name = "carts", .shards = 1, .factor = 1, .is_cache = true};
     const auto put = [](auto cart, const std::string& item) {
         cart.put(item, "3");
     };

@@ -135,7 +135,8 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_rejects_a_value_that_is_too_large, limits_lab
     std::vector<keyspace_operation<texts, std::string>> adds;
     for (test_node& each : nodes()) {
         each.on_start = [&](node& member) {
-            spaces.push_back(&member.open_keyspace({.name = "carts", .shards = 1, .factor = 1}));
+            spaces.push_back(
+                &member.open_keyspace({.name = "carts", .shards = 1, .factor = 1, .is_cache = true}));
             adds.push_back(spaces.back()->define<texts, std::string>(
                 "add", [](auto all, const std::string& text) { all.add(text); }));
         };

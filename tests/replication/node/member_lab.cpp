@@ -59,6 +59,9 @@ test_node& lab::add_host(equipment has, const test_node* through) {
     added.options.tuning.durability.journal.segment_bytes = 32UL * 1024;
     added.options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
     equip(added, has);
+    if (factor == 1 && !is_cache && added.options.directory.empty()) {
+        added.options.directory = "/objects";
+    }
     added.types = {};
     added.types.add<names>("names");
     if (can_count) {

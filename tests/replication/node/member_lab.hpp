@@ -104,7 +104,7 @@ public:
     // These apply to the nodes that are added from now on.
 
     node_options common = options(1);
-    /// The factor of the keyspace; 0 for a node without one.
+    /// The factor of the keyspace; 0 for a node without one. With factor 1, the objects are on disk.
     std::uint32_t factor = 0;
     bool is_cache = false;
     /// If false, a node does not know the type of hits_on().

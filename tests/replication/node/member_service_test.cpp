@@ -393,8 +393,7 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     other->admin().dial(here[1].address());
     here.world.run_for(5s);
     BOOST_TEST((!holds(other, "ours") && !holds(here[1], "theirs")));
-    BOOST_TEST((has_logged(other, "member_list_bootstrapped_twice") &&
-                has_logged(here[1], "member_list_bootstrapped_twice")));
+    BOOST_TEST((other.has_said("bootstrapped separately") && here[1].has_said("bootstrapped separately")));
     BOOST_TEST(other.links() == 0U);
     BOOST_TEST(listed_by(other) == ids{3});
     BOOST_TEST(listed_by(here[1]) == (ids{1, 2}));

@@ -254,8 +254,8 @@ BOOST_FIXTURE_TEST_CASE(a_keyspace_holds_a_lattice, merging_lab) {
     const auto play = [](auto best, const std::string& player) {
         best.join(top_ten::of(player, 1));
     };
-    keyspace& near = one->open_keyspace({.name = "games", .shards = 1, .factor = 1});
-    keyspace& far = two->open_keyspace({.name = "games", .shards = 1, .factor = 1});
+    keyspace& near = one->open_keyspace({.name = "games", .shards = 1, .factor = 1, .is_cache = true});
+    keyspace& far = two->open_keyspace({.name = "games", .shards = 1, .factor = 1, .is_cache = true});
     const auto here = near.define<resettable<top_ten>, std::string>("play", play);
     const auto there = far.define<resettable<top_ten>, std::string>("play", play);
     world.run_for(10s);

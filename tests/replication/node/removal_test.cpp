@@ -264,7 +264,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_go
     };
     configure({1, 2, 3});
     here.switch_off({3});
-    BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), rejected, "the members are configured"));
+    BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "the members are configured"));
     configure({1, 2});
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
     BOOST_TEST(here.remove(1, 3, departure::with_loss).is_ok());

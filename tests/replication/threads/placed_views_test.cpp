@@ -16,7 +16,7 @@ struct placed_thread {
                  }})) {}
 
     void open(node& self) {
-        space = &self.open_keyspace({.name = "hits", .shards = 2, .factor = 1});
+        space = &self.open_keyspace({.name = "hits", .shards = 2, .factor = 1, .is_cache = true});
         add = space->define<counter, std::uint32_t>(
             "add", [](auto count, std::uint32_t amount) { count.increment(amount); });
     }
@@ -63,7 +63,8 @@ BOOST_AUTO_TEST_CASE(a_view_opens_with_all_slices_of_a_large_collection) {
     std::optional<keyspace_operation<numbers, int>> add_up_to;
     keyspace* space = nullptr;
     node_thread one(options, quiet({.before_run = [&](node& self) {
-                        space = &self.open_keyspace({.name = "sets", .shards = 2, .factor = 1});
+                        space =
+                            &self.open_keyspace({.name = "sets", .shards = 2, .factor = 1, .is_cache = true});
                         add_up_to = space->define<numbers, int>("add", [](auto all, int last) {
                             for (int number = 1; number <= last; ++number) {
                                 all.add(number);

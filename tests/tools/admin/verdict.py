@@ -103,7 +103,7 @@ def check_shards_and_http(cluster, operator, _):
     listens = free_ports(3)
     for number, listen in enumerate(listens, 1):
         cluster.add(number, listen, listens, options=(
-            "--placed-prefix", "placed:", "--placed-factor", 1, "--placed-shards", 8,
+            "--placed-prefix", "placed:", "--placed-factor", 1, "--placed-shards", 8, "--data", cluster.folder / f"placed{number}",
             *(("--metrics", f"{HOST}:{port}") if number == 1 else ())))
     one, two, three = cluster.start()
     operator.sees(one, OK, "ok")
@@ -140,7 +140,8 @@ def check_shard_majority(cluster, operator, _):
 
 
 def check_pages(cluster, operator, _):
-    one, = cluster.mesh(["auto"], options=("--placed-prefix", "placed:", "--placed-shards", 1100, "--placed-factor", 1))
+    one, = cluster.mesh(["auto"], options=("--placed-prefix", "placed:", "--placed-shards", 1100, "--placed-factor", 1,
+                                            "--placed-cache"))
     operator.sees(one, OK, "ok: the only member is healthy")
     shards = health_of(one)["keyspaces"][0]["shards"]
     expect(shards == [{"replicas": [1], "serving": [1]}] * 1100, f"expected 1100 shards from three pages, found {len(shards)}")

@@ -142,6 +142,11 @@ void peer_flags::configure_node(replication::node_options& node, const flag_set&
     node.raft.failure_stops_node = false; // only consensus keys and changes of members need the groups
     node.shared_settings = "--consensus-prefix " + options_.consensus_prefixes.to_string();
     if (options_.placed.is_enabled()) {
+        if (options_.placed.factor == 1 && !options_.placed.is_cache && node.directory.empty()) {
+            throw std::invalid_argument(
+                "--placed-factor 1 loses keys at each restart of a peer without --data: "
+                "add --data or --placed-cache, or raise the factor");
+        }
         node.shared_settings += ' ' + options_.placed.to_string();
     }
     if (node.shared_settings.size() > 4096) {

@@ -47,6 +47,7 @@ enum class departure : std::uint8_t {
     /// shard would lose its last copy, or a write that a majority of its replicas has confirmed.
     for_good,
     /// Like `for_good`, but accepts such a loss. The reason of the result and a warning in the log name the shards.
+    /// It also reopens the shards whose last copy the node has lost (shard_status::lost_with).
     with_loss,
 };
 

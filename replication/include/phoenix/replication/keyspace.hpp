@@ -53,7 +53,8 @@ struct keyspace_options {
     std::string name = {};
     /// The number of shards, 1 to 4096. With about ten shards for each node, the nodes get similar amounts of data.
     std::uint32_t shards = 64;
-    /// The replication factor: the number of nodes that hold each shard, 1 to 64.
+    /// The replication factor: the number of nodes that hold each shard, 1 to 64. It may exceed the number of nodes.
+    /// Factor 1 needs node_options::directory, unless the keyspace is a cache.
     std::uint32_t factor = 3;
     /// Returns the part of a key that decides its shard; an empty text stands for the whole key. If it finds a tag in a
     /// prefix, all keys with that prefix must have the same tag. By default, the tag is the text between the first `{`
@@ -62,6 +63,7 @@ struct keyspace_options {
     /// If true, misses are preferred to errors. A shard whose holders cannot be reached then opens after
     /// 3 s with the data that it has, and a majority read may miss a confirmed write. Data
     /// that was removed meanwhile can return with those holders. See keyspace_counters::opened_without_evidence.
+    /// A shard that has lost all copies begins anew, instead of failing until the loss is accepted.
     bool is_cache = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.

@@ -188,6 +188,9 @@ struct shard_status {
     std::vector<node_id> holders = {};
     /// The nodes that should have an open copy, but lack one or are not linked to this node; ascending.
     std::vector<node_id> missing = {};
+    /// If all copies are lost, the node that had the last one; otherwise 0. The shard answers with errors until that
+    /// node is removed with departure::with_loss.
+    node_id lost_with = 0;
 };
 
 /// Numbers of events since the keyspace was added.

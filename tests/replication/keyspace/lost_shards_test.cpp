@@ -1,0 +1,262 @@
+// A shard that has lost all its copies answers with errors until the loss is accepted.
+#include <phoenix/net/file.hpp>
+#include <phoenix/replication/health.hpp>
+
+#include "../node/removal_lab.hpp"
+#include "storage/file_io.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::listed {
+
+BOOST_AUTO_TEST_SUITE(lost_shards_test)
+
+namespace {
+
+constexpr int losable_keys = 48;
+
+enum class member_kind : std::uint8_t { gossiped, configured, raft };
+
+struct losable_reads {
+    int found = 0;
+    int missing = 0;
+    int failed = 0;
+    std::string error = {};
+};
+
+net::task<> write_losable_key(placed_counters* through, std::string key, int* written) {
+    const auto done =
+        co_await through->space.update(through->increment, key, 1, call_options(consistency_level::all, 2s));
+    *written += done ? 1 : 0;
+}
+
+net::task<> read_losable_key(placed_counters* through, std::string key, losable_reads* to) {
+    const auto read = co_await through->space.read<crdt::folding_counter>(key, 1s);
+    ++(!read ? to->failed : read.value.value() != 0 ? to->found : to->missing);
+    to->error = read ? to->error : read.reason;
+}
+
+net::task<> damage_journal(std::string directory) {
+    const std::vector<std::string> files = co_await net::list_directory(directory);
+    const std::vector<std::byte> noise(64, std::byte{0x5a});
+    for (const std::string& name : files) {
+        if (name.starts_with("segment-")) {
+            net::file damaged = co_await net::file::open(directory + "/" + name, write_existing);
+            co_await damaged.write_at(5000, noise);
+        }
+    }
+}
+
+/// Four nodes with a filled keyspace.
+struct losing_lab : removal_lab {
+    losing_lab(member_kind kind, std::uint32_t copies, bool keeps_data, bool caches = false) {
+        factor = copies;
+        is_cache = caches;
+        has_raft = kind == member_kind::raft;
+        while (nodes().size() < 4) {
+            test_node& added = add_host(has_raft ? disk : no_service);
+            added.options.directory = keeps_data ? "/objects" : "";
+            added.options.peers = addresses(4);
+            added.options.members = kind == member_kind::configured ? ids{1, 2, 3, 4} : ids();
+            world.kill(added.machine());
+        }
+        restart_all();
+        if (has_raft) {
+            BOOST_TEST_REQUIRE(await(at(1), list_of(at(1)).bootstrap()).is_ok());
+            world.run_for(4s);
+        }
+        BOOST_TEST_REQUIRE(write_all() == losable_keys);
+    }
+
+    void restart_all() {
+        shut_down();
+        world.run_for(100ms);
+        start_machines();
+        world.run_for(15s);
+    }
+
+    int write_all() {
+        int written = 0;
+        for (int key = 0; key < losable_keys; ++key) {
+            machine(1).here().spawn(write_losable_key(placed(1), std::to_string(key), &written));
+        }
+        world.run_for(3s);
+        return written;
+    }
+
+    void begin_reads(std::size_t on, losable_reads& answers) {
+        for (int key = 0; key < losable_keys; ++key) {
+            machine(on).here().spawn(read_losable_key(placed(on), std::to_string(key), &answers));
+        }
+    }
+
+    losable_reads read_all(std::size_t on) {
+        losable_reads answers;
+        begin_reads(on, answers);
+        world.run_for(1500ms);
+        return answers;
+    }
+
+    /// Starts the nodes that are down. Some read is under way at each of the two nodes at every moment after that.
+    void restart_without_a_miss(std::size_t survivor, std::size_t restarted) {
+        start_machines();
+        await([&] { return at(restarted).is_running(); });
+        losable_reads answers;
+        for (int round = 0; round < 16; ++round) {
+            begin_reads(survivor, answers);
+            begin_reads(restarted, answers);
+            world.run_for(900ms);
+        }
+        world.run_for(1s);
+        BOOST_TEST(answers.missing == 0);
+    }
+
+    /// Returns the number of lost keys.
+    int expect_loss() {
+        const losable_reads answers = read_all(2);
+        BOOST_TEST(answers.missing == 0);
+        BOOST_TEST((answers.failed > 0 && answers.found > 0));
+        BOOST_TEST(answers.error.find("departure::with_loss") != std::string::npos, answers.error);
+        const cluster_health health = await(at(2), check_health(*at(2)));
+        BOOST_TEST((health.level == health_level::down));
+        BOOST_TEST(health.summary.find("--accept-loss") != std::string::npos, health.summary);
+        return answers.failed;
+    }
+
+    /// Follows the advice of the verdict.
+    void accept_loss(int lost_keys) {
+        for (std::uint32_t shard = 0; shard < 16; ++shard) {
+            if (const node_id named = placed(2)->space.status(shard).lost_with) {
+                switch_off({named});
+                BOOST_TEST(!remove(2, named, departure::for_good).is_ok());
+                BOOST_TEST_REQUIRE(is_outcome(remove(2, named, departure::with_loss), ok, "loses all data"));
+                world.run_for(5s);
+                empty_directory(at(named));
+                world.start(machine(named));
+                world.run_for(15s);
+            }
+        }
+        const losable_reads answers = read_all(2);
+        BOOST_TEST(answers.missing == lost_keys);
+        BOOST_TEST(answers.failed == 0, answers.error);
+        BOOST_TEST(write_all() == losable_keys);
+        const cluster_health health = await(at(2), check_health(*at(2)));
+        BOOST_TEST((health.level == health_level::ok), health.summary);
+    }
+
+    void empty_directory(test_node& emptied) const {
+        if (has_raft) {
+            use_directory(emptied, emptied.options.raft.directory + "-new");
+        }
+        emptied.options.directory += emptied.options.directory.empty() ? "" : "-new";
+    }
+};
+
+constexpr member_kind member_kinds[] = {member_kind::gossiped, member_kind::configured, member_kind::raft};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(factor_one_needs_a_disk_unless_the_keyspace_is_a_cache) {
+    testing::test_cluster here;
+    const test_node& only = here.add();
+    here.settle();
+    const auto names_remedies = [](const std::system_error& e) {
+        const std::string text = e.what();
+        return e.code() == errc::invalid_options && text.find("directory") != std::string::npos &&
+               text.find("is_cache") != std::string::npos;
+    };
+    const keyspace_options single{.name = "carts", .shards = 1, .factor = 1};
+    BOOST_CHECK_EXCEPTION((void)only->open_keyspace(single), std::system_error, names_remedies);
+    BOOST_CHECK_NO_THROW((void)only->open_keyspace({.name = "carts", .factor = 1, .is_cache = true}));
+    BOOST_CHECK_NO_THROW((void)only->open_keyspace({.name = "others", .shards = 1, .factor = 2}));
+}
+
+BOOST_AUTO_TEST_CASE(keys_fail_after_all_their_replicas_have_crashed_without_disks) {
+    for (const member_kind kind : member_kinds) {
+        BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind));
+        losing_lab here(kind, 2, false);
+        // The survivors still have their links to the former processes.
+        here.world.lose_power(here.machine(3));
+        here.world.lose_power(here.machine(4));
+        here.world.run_for(10ms);
+        here.restart_without_a_miss(1, 3);
+        const int lost = here.expect_loss();
+        BOOST_TEST(has_logged(here[3], "shard_lost"));
+
+        for (const test_node& each : here.nodes()) {
+            here.restart(each);
+            here.world.run_for(10s);
+        }
+        BOOST_TEST(here.expect_loss() == lost);
+        here.accept_loss(lost);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(keys_fail_after_their_only_disk_was_replaced) {
+    for (const member_kind kind : member_kinds) {
+        for (const bool stops_all : {false, true}) {
+            BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind) << ", stops_all " << stops_all);
+            losing_lab here(kind, 1, true);
+            stops_all ? here.switch_off({1, 2, 3, 4}) : here.switch_off({4});
+            here.empty_directory(here[4]);
+            here.restart_without_a_miss(1, 4);
+            const int lost = here.expect_loss();
+            here.restart_all();
+            BOOST_TEST(here.expect_loss() == lost);
+            here.accept_loss(lost);
+            here.restart_all();
+            BOOST_TEST(here.read_all(1).found == losable_keys);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(keys_fail_if_all_their_copies_are_damaged) {
+    losing_lab here(member_kind::gossiped, 2, true);
+    here.switch_off({3, 4});
+    for (const std::size_t id : {3, 4}) {
+        here[id].prepare = [] {
+            return damage_journal("/objects");
+        };
+    }
+    here.restart_without_a_miss(1, 3);
+    BOOST_TEST_REQUIRE((has_logged(here[3], "data_damaged") && has_logged(here[4], "data_damaged")));
+    here.expect_loss();
+}
+
+BOOST_AUTO_TEST_CASE(an_emptied_node_that_has_opened_alone_closes_its_shards_when_the_others_dial_it) {
+    losing_lab here(member_kind::gossiped, 1, true);
+    here.switch_off({4});
+    here.empty_directory(here[4]);
+    here[4].options.peers.clear();
+    here.partition({4});
+    here.world.start(here.machine(4));
+    here.world.run_for(10s);
+    BOOST_TEST_REQUIRE(here.placed(4)->space.status().holding == 16U);
+    here.heal();
+    here.world.run_for(15s);
+    here.expect_loss();
+}
+
+BOOST_AUTO_TEST_CASE(a_cache_and_a_cluster_without_survivors_begin_anew) {
+    for (const member_kind kind : {member_kind::gossiped, member_kind::raft}) {
+        for (const bool is_cache : {false, true}) {
+            BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind) << ", is_cache " << is_cache);
+            losing_lab here(kind, 2, false, is_cache);
+            is_cache ? here.switch_off({3, 4}) : here.switch_off({1, 2, 3, 4});
+            here.start_machines();
+            here.world.run_for(15s);
+            const losable_reads answers = here.read_all(1);
+            BOOST_TEST(answers.failed == 0, answers.error);
+            BOOST_TEST(answers.missing > 0);
+            BOOST_TEST(!has_logged(here[3], "shard_lost"));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::listed

@@ -1,0 +1,204 @@
+// Clusters that were bootstrapped separately stay apart, and a node that its peers refuse is not ready.
+#include <phoenix/replication/health.hpp>
+
+#include "../../net/test_authority.hpp"
+#include "member_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::listed {
+
+BOOST_AUTO_TEST_SUITE(refused_test)
+
+namespace {
+
+[[nodiscard]] std::string readiness_text(const test_node& which) {
+    return to_string(readiness_probe(which.machine().here(), *which).check());
+}
+
+/// Two clusters with one name and secret, and the ids 1 to 3 in each. The second is on the machines 4 to 6.
+struct twin_lab : lab {
+    twin_lab() {
+        for (const std::size_t first : {1, 4}) {
+            for (node_id id = 1; id <= 3; ++id) {
+                test_node& added = add_host(disk_with_data);
+                added.options.id = id;
+                added.options.bootstrap_expect = 3;
+                added.options.peers = {address_of(first), address_of(first + 1), address_of(first + 2)};
+                // The process that add_host() has started has written its id to the first directories.
+                added.options.directory = "/objects";
+                use_directory(added, "/second");
+                restart(added);
+            }
+        }
+        world.run_for(15s);
+        put(at(1), "ours");
+        put(at(4), "theirs");
+        world.run_for(2s);
+        BOOST_TEST_REQUIRE(list_of(at(4)).status().voters == (ids{1, 2, 3}));
+    }
+
+    void expect_apart() {
+        for (const std::size_t number : {1, 2, 3}) {
+            BOOST_TEST(!holds(at(number), "theirs"));
+            BOOST_TEST(!holds(at(number + 3), "ours"));
+        }
+    }
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(a_twin_cluster_takes_no_votes_and_no_links, twin_lab) {
+    const std::uint64_t list = list_of(at(1)).status().number;
+    std::vector<std::pair<crdt::replica_id, std::uint64_t>> before;
+    for (const std::size_t number : {1, 2, 3}) {
+        before.emplace_back(at(number)->self(), at(number)->status().sessions.sessions);
+    }
+    for (const std::size_t number : {5, 6}) {
+        at(number).options.peers = addresses(3);
+        restart(at(number));
+    }
+    world.run_for(30s);
+
+    expect_apart();
+    for (const std::size_t number : {1, 2, 3}) {
+        BOOST_TEST(
+            (before[number - 1] == std::pair(at(number)->self(), at(number)->status().sessions.sessions)));
+        BOOST_TEST(at(number).has_said("bootstrapped separately"));
+        BOOST_TEST(readiness_text(at(number + 3)) == "ready");
+    }
+    const cluster_health health = await(at(1), check_health(*at(1)));
+    BOOST_TEST((health.level == health_level::ok), health.summary);
+    BOOST_TEST(list_of(at(1)).status().number == list);
+    add_host(memory, &at(1));
+    BOOST_TEST(await(at(7), list_of(at(7)).until_joined()).is_ok());
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_with_only_the_addresses_of_a_twin_cluster_is_not_ready, twin_lab) {
+    for (const std::size_t number : {4, 5}) {
+        world.kill(machine(number));
+    }
+    at(6).options.peers = addresses(3);
+    restart(at(6));
+    world.run_for(30s);
+    BOOST_TEST(readiness_text(at(6)).find("emptying its directory") != std::string::npos,
+               readiness_text(at(6)));
+    world.start(machine(4));
+    world.run_for(20s);
+    BOOST_TEST(readiness_text(at(6)) == "ready");
+}
+
+BOOST_FIXTURE_TEST_CASE(blank_nodes_that_dial_both_clusters_join_one_and_bridge_nothing, twin_lab) {
+    // Each of the first two is linked to the other before it learns of a cluster.
+    test_node& left = add_host(memory);
+    test_node& right = add_host(disk, &left);
+    world.run_for(5s);
+    BOOST_TEST_REQUIRE(left.is_linked(right.options.id));
+    left->admin().dial(address_of(1));
+    right->admin().dial(address_of(4));
+    for (const equipment has : {memory, disk}) {
+        test_node& both = add_host(has);
+        both.options.peers = addresses(6);
+        restart(both);
+    }
+    world.run_for(20s);
+
+    expect_apart();
+    for (std::size_t number = 7; number <= 10; ++number) {
+        BOOST_TEST(holds(at(number), "ours") != holds(at(number), "theirs"));
+        BOOST_TEST(
+            std::ranges::count(listed_by(at(1)), number) + std::ranges::count(listed_by(at(4)), number) == 1);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_member_that_runs_without_its_list_links_to_only_one_cluster, twin_lab) {
+    for (const std::size_t number : {3, 6}) {
+        world.kill(machine(number));
+    }
+    at(3).options.raft_members.reset();
+    at(3).options.raft.directory = at(3).options.directory = "";
+    at(3).options.bootstrap_expect = 0;
+    at(3).options.peers = {address_of(1), address_of(5)};
+    world.start(machine(3));
+    world.run_for(30s);
+    BOOST_TEST((!holds(at(1), "theirs") && !holds(at(5), "ours")));
+    BOOST_TEST(holds(at(3), "ours") != holds(at(3), "theirs"));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
+    const net::testing::test_authority authority("root", net::wall_time());
+    const std::pair<std::string, std::function<void(node_options&)>> mistakes[] = {
+        {"the same secret",
+         [](node_options& options) {
+             options.secret = "the secret of another cluster";
+         }},
+        {"the same limits",
+         [](node_options& options) {
+             --options.tuning.delta.frames.peers_max;
+         }},
+        {"TLS",
+         [&](node_options& options) {
+             options.security.tls = tls_mode::required;
+             options.security.credentials =
+                 authority.credentials_for({.names = "URI:phoenix://lab/node/3", .until = 24h * 36'500});
+         }},
+    };
+    for (const auto& [advice, make_mistake] : mistakes) {
+        for (const bool has_disk : {true, false}) {
+            for (const bool dials : {true, false}) {
+                BOOST_TEST_INFO_SCOPE(advice << ", has_disk " << has_disk << ", dials " << dials);
+                testing::test_cluster here;
+                for (test_node& each : here.add_mesh(3)) {
+                    each.options.directory = has_disk ? "/" : "";
+                    each.options.life.starts_leniently = true;
+                }
+                here.world.run_for(5s);
+                test_node& changed = here[3];
+                make_mistake(changed.options);
+                changed.options.peers.resize(dials ? 3 : 0);
+                here.restart(changed);
+                here.world.run_for(40s);
+                const std::string text = readiness_text(changed);
+                BOOST_TEST(text.starts_with("loading: no peer accepts it"), text);
+                BOOST_TEST(text.find(advice) != std::string::npos, text);
+                BOOST_TEST(changed.has_said("keeps loading, because no peer accepts it"));
+                BOOST_TEST(readiness_text(here[1]) == "ready");
+
+                // One peer that accepts a node outweighs one that refuses it.
+                here.restart(here[1]);
+                here.world.run_for(15s);
+                BOOST_TEST(readiness_text(here[1]) == "ready");
+
+                // A refusal counts only while its peer runs.
+                here.world.kill(here.machine(1));
+                here.world.kill(here.machine(2));
+                here.world.run_for(30s);
+                BOOST_TEST(readiness_text(changed) == "ready");
+            }
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_stranger_that_dials_a_single_node_delays_neither_its_work_nor_its_restart) {
+    testing::test_cluster here;
+    test_node& only = here.add();
+    only.options.directory = "/";
+    here.world.run_for(5s);
+    here.add().options.cluster = "another";
+    here.world.run_for(5s);
+    BOOST_TEST_REQUIRE(only.has_said("another cluster"));
+    BOOST_TEST(readiness_text(only) == "ready");
+    here.restart(only);
+    here.world.run_for(4s);
+    BOOST_TEST(readiness_text(only) == "ready");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::listed
