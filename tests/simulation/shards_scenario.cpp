@@ -464,7 +464,7 @@ private:
 
     /// Gives up the node that has lost the last copy of a shard, one at a time.
     void accept_losses() {
-        if (count(machine_stage::member) + count(machine_stage::left) < cluster_.size()) {
+        if (count(machine_stage::away) + count(machine_stage::lost) + count(machine_stage::banned) > 0) {
             return;
         }
         for (const shard_machine& each : cluster_) {

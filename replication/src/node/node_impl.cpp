@@ -492,7 +492,7 @@ std::string node_impl::loading_obstacle() const {
     }
     // A node that knows its members ignores strangers that dial it. If TLS fails, the other side has not named itself.
     const std::vector<node_id> members = others().other_members();
-    if (side == handshake::side::acceptor && has_past_ &&
+    if (side == handshake::side::acceptor && shard_.has_disk() && shard_.life().has_data() &&
         (met.peer.node == 0 ? members.empty() : !std::ranges::binary_search(members, met.peer.node))) {
         return;
     }

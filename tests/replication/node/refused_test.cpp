@@ -132,7 +132,7 @@ BOOST_FIXTURE_TEST_CASE(a_member_that_runs_without_its_list_links_to_only_one_cl
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
-    const net::testing::test_authority authority("root", net::wall_time());
+    const net::testing::test_authority authority("root", net::wall_time(1'600'000'000s));
     const std::pair<std::string, std::function<void(node_options&)>> mistakes[] = {
         {"the same secret",
          [](node_options& options) {
@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
          [&](node_options& options) {
              options.security.tls = tls_mode::required;
              options.security.credentials =
-                 authority.credentials_for({.names = "URI:phoenix://lab/node/3", .until = 24h * 36'500});
+                 authority.credentials_for({.names = "URI:phoenix://lab/node/3", .until = 900h});
          }},
     };
     for (const auto& [advice, make_mistake] : mistakes) {
