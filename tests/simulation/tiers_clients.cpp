@@ -392,12 +392,15 @@ void tiers_clients::write_only_replicated() noexcept {
     is_writing_ = uses_only_replicated_ = true;
 }
 
-std::string tiers_clients::divergence(std::size_t nodes) const {
+std::string tiers_clients::divergence(std::size_t nodes, bool has_lost_pair) const {
     std::string found;
     const auto check = [&](const auto&... ledgers) {
         ((found = found.empty() ? ledgers.divergence(nodes, last_update_) : found), ...);
     };
-    check(on_disks_[1], on_disks_[2]);
+    if (!has_lost_pair) {
+        check(on_disks_[1]);
+    }
+    check(on_disks_[2]);
     if (!uses_only_replicated_) {
         check(on_disks_[0], hits_, tags_, agreed_count_, agreed_set_, name_, session_, lease_, page_);
     }

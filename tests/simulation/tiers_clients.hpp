@@ -45,7 +45,8 @@ public:
     void stop_writing() noexcept;
 
     /// Returns an empty string once all nodes have read the same after the last update, and nothing is lost.
-    [[nodiscard]] std::string divergence(std::size_t nodes) const;
+    /// `has_lost_pair` leaves out the field with two copies.
+    [[nodiscard]] std::string divergence(std::size_t nodes, bool has_lost_pair) const;
 
     /// Resumes the updates of the fields with the durability `replicated`, and ends all use of the other fields.
     void write_only_replicated() noexcept;

@@ -278,6 +278,16 @@ private:
         });
     }
 
+    /// True if two destroyed disks had both copies of a shard, which then answers only with errors.
+    [[nodiscard]] bool has_lost_pair() const {
+        const auto is_lost = [](const replication::keyspace_status& space) {
+            return space.name.ends_with("/2") && space.awaited.empty() && !space.awaited_holders.empty();
+        };
+        return shape_.disks_destroyed == 2 && std::ranges::any_of(cluster_, [&](const host& each) {
+                   return each.is_running() && std::ranges::any_of(each->status().keyspaces, is_lost);
+               });
+    }
+
     /// Runs until the next update of a field is done. Returns false after `at_most`.
     [[nodiscard]] bool run_until_done(const unit_ledger& ledger, net::nanoseconds at_most) {
         const net::nanoseconds before = ledger.last_done().end;
@@ -286,7 +296,7 @@ private:
 
     void converge() {
         clients_.stop_writing();
-        await([this] { return clients_.divergence(cluster_.size()); });
+        await([this] { return clients_.divergence(cluster_.size(), has_lost_pair()); });
     }
 
     /// Runs until `missing` returns an empty string. Its text becomes the violation if that takes too long.
