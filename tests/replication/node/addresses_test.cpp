@@ -319,7 +319,7 @@ BOOST_AUTO_TEST_CASE(both_sides_say_why_they_are_not_linked) {
     // The peer was refused several times, but this was logged only once.
     BOOST_TEST(now.sessions.refused >= 3U);
     BOOST_TEST(std::ranges::count_if(one.said, [](const std::string& each) {
-                   return each.find("another cluster") != std::string::npos;
+                   return each.starts_with("no session") && each.find("another cluster") != std::string::npos;
                }) == 1);
 }
 

@@ -197,14 +197,16 @@ def wrong_peers(cluster, victim):
     other_secret = cluster.folder / "other-secret"
     other_secret.write_text("0123456789abcdef0123456789abcdef")
     other_secret.chmod(0o600)
-    strangers = [cluster.add(8, free_ports(1)[0], [victim.listen], secret_file=other_secret, options=["--lenient-start"]),
-                 cluster.add(9, free_ports(1)[0], [victim.listen], cluster="elsewhere", options=["--lenient-start"])]
+    strangers = [cluster.add(8, free_ports(1)[0], [], secret_file=other_secret),
+                 cluster.add(9, free_ports(1)[0], [], cluster="elsewhere")]
     for stranger in strangers:
         del cluster.peers[cluster.peers.index(stranger)]
         cluster.others.append(stranger)
         stranger.start().ready()
         with stranger.client() as client:
             client("SET", "stranger", stranger.number)
+            # Not earlier, since a peer that is refused from its start on does not become ready.
+            client("PHOENIX.PEER", "ADD", f"{HOST}:{victim.listen}")
     return strangers
 
 
