@@ -175,9 +175,11 @@ void shard_replica::watch_for_loss() {
         filled& own = std::get<filled>(life_);
         own.may_replace_lost_copy =
             own.may_replace_lost_copy && (space_.shared.members.size() == 1 || !space_.unreachable.empty());
-        // A copy confirms only once it is on its disk, so a crash cannot pass for a loss.
+        // The first whole copy must be on its disk, or a crash would pass for a loss. A confirming copy is, unless the
+        // disk has failed. Later ones need only be open: a former replica never confirms, and may be all that is left.
+        const bool is_stored = quorum_->may_confirm(space_.shared.self.node) && !has_disk_trouble();
         own.is_whole =
-            own.is_whole || (!own.may_replace_lost_copy && quorum_->may_confirm(space_.shared.self.node));
+            own.is_whole || (!own.may_replace_lost_copy && (is_stored || losses_.missed_node() != 0));
         has_reported_loss_ = false;
     }
     losses_.update(is_whole());
