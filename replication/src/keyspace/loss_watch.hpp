@@ -3,9 +3,9 @@
 //   losses.update(is_whole);                        // whenever the peers or the members have changed
 //   if (losses.missed_node() != 0) { ... }          // no copy of the shard may begin empty
 //
-// Every node watches every shard, whether it is a replica or not. A copy is *whole* once it has been open, or was
-// filled from a whole one, for as long as it keeps its data (codec::announced_copy::is_whole). A node that has seen a whole copy,
-// and sees none now, *misses* the shard, and announces that. Its peers then miss the shard, too, so the knowledge
+// Every node watches every shard, whether it is a replica or not. A copy is *whole* once it has been open, or was filled
+// from a whole one, for as long as it keeps its data (codec::announced_copy::is_whole). A node that has seen a whole
+// copy, and sees none now, *misses* the shard, and announces that. Its peers then miss the shard, too, so the knowledge
 // outlasts rolling restarts. It ends with a whole copy, or when one of the holders is banned: the check of that removal
 // has named the shard, and has demanded departure::with_loss (cluster/departure_rules.hpp).
 //
