@@ -16,6 +16,8 @@
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
 #include "node/node_metrics.hpp"
+#include "telemetry/metric_names.hpp"
+#include "transport/admission.hpp"
 #include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
 
@@ -318,7 +320,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
         children.spawn(self->log_->run());
     }
     children.spawn(self->rpc_.service()->run());
-    children.spawn(self->mesh_.run());
+    children.spawn(self->run_mesh());
     children.spawn(self->upgrades_.run());
     children.spawn(self->restore_.run());
     co_await self->stop_requested_.wait();
@@ -354,6 +356,14 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
         self->has_lost_writes_ = self->shard_.loses_writes();
         self->for_each_copy([self](shard& copy) { self->has_lost_writes_ |= copy.loses_writes(); });
     }
+}
+
+net::task<> node_impl::run_mesh() {
+    // A handshake without the id of the saved list would let a node of another cluster in.
+    if (source_ != nullptr) {
+        co_await has_read_list_.wait();
+    }
+    co_await mesh_.run();
 }
 
 net::task<> node_impl::caught_up() {
@@ -437,7 +447,8 @@ void node_impl::tick(std::optional<tick_group> only) {
         review_own_copy();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
-    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due});
+    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due,
+                           mismatch_ends_ > loop_.now() ? mismatch_ends_ : net::no_deadline});
     next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
 }
 
@@ -475,7 +486,25 @@ std::string node_impl::loading_obstacle() const {
     if (source_ == nullptr && refused_by_ != 0 && has_weight(refused_by_)) {
         return fmt::format("node {} has refused it as a non-member", refused_by_);
     }
-    return {};
+    return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
+}
+
+[[gnu::cold]] void node_impl::mismatched(const greeting& met, handshake::side side,
+                                         const std::string& address) {
+    if (!shard_.is_loading() || mesh_.peers() != 0 || codec::is_admin_client(met.peer.node)) {
+        return;
+    }
+    // A node that knows its members ignores strangers that dial it. If TLS fails, the other side has not named itself.
+    const std::vector<node_id> members = others().other_members();
+    if (side == handshake::side::acceptor && shard_.has_disk() && shard_.life().has_data() &&
+        (met.peer.node == 0 ? members.empty() : !std::ranges::binary_search(members, met.peer.node))) {
+        return;
+    }
+    // The text may come from an unauthenticated peer.
+    mismatch_ = fmt::format("no peer accepts it, and its link with {} is refused: {}", address,
+                            telemetry::printable_label(met.refusal->what()));
+    mismatch_ends_ = net::later(loop_.now(), mesh_.retry_time_max());
+    work_.set();
 }
 
 std::string node_impl::unheard_peers() const {
@@ -645,9 +674,16 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
+    // This node may have got a list during the handshake.
+    expect_same_list(list_id(), added.peer().list_id, added.peer().replica.node);
     restore_.admit(added.peer());
     exchange_bans(added.peer());
-    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
+    const bool takes_part = (added.peer().features & codec::feature::raft_member_list) != 0;
+    if (takes_part && peers_list_id_ == 0) {
+        peers_list_id_ = added.peer().list_id;
+    }
+    mismatch_ends_ = {};
+    const bool waits = source_ != nullptr && takes_part;
     protocols_.link_up(loop_.now(), added, waits);
     try {
         if (waits) {
@@ -868,7 +904,9 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
     if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
         return refuse("is running: stop it first");
     }
-    if (!list_.configured().empty() && (list_.is_listed(plan.node) || is_for_now)) {
+    // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
+    if (!list_.configured().empty() && plan.kind != departure::with_loss &&
+        (list_.is_listed(plan.node) || is_for_now)) {
         return refuse(
             "cannot be forgotten in this way, since the members are configured: restart them without its "
             "id, and then forget it for good");
@@ -1013,6 +1051,7 @@ void node_impl::set_source(member_source& source) {
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {
+    has_read_list_.set();
     if (list.number != 0) {
         list_.adopt(list);
         placed_.holders().adopt(list);
