@@ -1,10 +1,11 @@
 // Clients on three or five nodes write to every kind of state, while up to three faults strike at once: crashes, losses of
-// power, pauses, cut links, disks that hang, fill up or fail, and full memory. A third of the clusters have no disks.
+// power, pauses, cut links, disks that hang, fill up or fail, damaged files, deleted directories, and full memory. A third
+// of the clusters have no disks. Of the others, a third also have a keyspace with factor 1, whose shards can be lost.
 //
 // The oracle knows only what the clients see:
 //
 // - If the requests of a client have been failing for 10 s, no node says that the cluster is ok.
-// - At most 30 s after the faults have ended, every node says so.
+// - At most 30 s after the faults have ended and all losses were accepted, every node says so.
 // - A node that stops after a yes from request_stop() loses no confirmed write. Each kind of request that has needed a
 //   majority and had one still succeeds somewhere.
 // - A node that stops without asking loses a confirmed write only if stop_result() says so.
@@ -48,7 +49,7 @@ struct clerk {
     replication::agents::field<number_set> agreed{replication::agents::policy::consensus};
 };
 
-enum class store : std::uint8_t { object, keyspace, kv, loose_field, agreed_field };
+enum class store : std::uint8_t { object, keyspace, lone_keyspace, kv, loose_field, agreed_field };
 
 /// All clients of one kind add numbers under the key `name`.
 struct request_kind {
@@ -58,18 +59,20 @@ struct request_kind {
     bool needs_majority;
 };
 
-constexpr std::array<request_kind, 9> request_kinds{{
+constexpr std::array<request_kind, 10> request_kinds{{
     {"local object", store::object, consistency_level::local, false},
     {"object on the own disk", store::object, consistency_level::local.durable(), false},
     {"majority object", store::object, consistency_level::majority, true},
     {"durable object", store::object, consistency_level::majority.durable(), true},
     {"local key", store::keyspace, consistency_level::local, false},
     {"durable key", store::keyspace, consistency_level::majority.durable(), true},
+    {"lone key", store::lone_keyspace, consistency_level::local.durable(), false},
     {"kv", store::kv, consistency_level::majority, true},
     {"crdt field", store::loose_field, consistency_level::majority, true},
     {"consensus field", store::agreed_field, consistency_level::majority, true},
 }};
 
+constexpr std::uint32_t lone_shards = 3;
 constexpr net::nanoseconds request_timeout = 2s;
 constexpr net::nanoseconds failing_max = 10s;
 constexpr net::nanoseconds healing_max = 30s;
@@ -91,12 +94,20 @@ struct confirmed_write {
     net::nanoseconds began;
 };
 
-/// One process's access to the state.
-struct handles {
+struct placed_sets {
     replication::keyspace& space;
-    replication::raft::kv map;
     replication::keyspace_operation<number_set, std::uint64_t> add = space.define<number_set, std::uint64_t>(
         "add", [](auto set, std::uint64_t number) { set.add(number); });
+};
+
+/// One process's access to the state.
+struct handles {
+    placed_sets keys;
+    replication::raft::kv map;
+    /// The keyspace with factor 1.
+    std::optional<placed_sets> lone_keys = {};
+
+    [[nodiscard]] placed_sets& sets_of(store where) { return where == store::keyspace ? keys : *lone_keys; }
 };
 
 struct host : test_node {
@@ -115,8 +126,8 @@ public:
     deployment(const net::sim::run_options& run, const net::sim::plan& plan)
         : random_(run.seed, "verdict"), size_(random_.below(6) == 0 ? 5 : 3),
           has_disks_(random_.below(3) != 0), agrees_on_members_(has_disks_ && random_.below(2) == 0),
-          survives_raft_(random_.below(2) == 0), healthy_disk_(plan.disk),
-          cluster_(run.seed, plan, run.journal) {
+          survives_raft_(random_.below(2) == 0), has_lone_keys_(has_disks_ && random_.below(3) == 0),
+          healthy_disk_(plan.disk), cluster_(run.seed, plan, run.journal) {
         for (node_id id = 1; id <= size_; ++id) {
             add_machine(id);
         }
@@ -132,6 +143,7 @@ public:
         for (const bool has_stop : {false, true}) {
             if (!cluster_.has_failed()) {
                 play_episode(has_stop);
+                accept_loss();
                 expect_ok();
             }
         }
@@ -183,7 +195,11 @@ private:
         };
         own.serve = [this, &own](replication::node&) {
             own.state.emplace(
-                handles{own->open_keyspace({.name = "keys", .shards = 4}), own->open_kv("map")});
+                handles{{own->open_keyspace({.name = "keys", .shards = 4})}, own->open_kv("map")});
+            if (has_lone_keys_) {
+                own.state->lone_keys.emplace(
+                    placed_sets{own->open_keyspace({.name = "lone", .shards = lone_shards, .factor = 1})});
+            }
             own.clients = {};
             set_memory_full(own, own.is_memory_full);
             return net::with_scope(&deployment::serve, this, &own);
@@ -235,6 +251,9 @@ private:
     // --- Clients.
 
     [[nodiscard]] bool uses(std::size_t kind) const noexcept {
+        if (request_kinds[kind].where == store::lone_keyspace) {
+            return has_lone_keys_;
+        }
         return has_disks_ || request_kinds[kind].where != store::object ||
                !request_kinds[kind].level.is_durable();
     }
@@ -282,8 +301,9 @@ private:
         if (kind.where == store::object) {
             auto object = own->open<number_set>(key);
             written = co_await object.update(add, options);
-        } else if (kind.where == store::keyspace) {
-            written = co_await own.state->space.update(own.state->add, key, number, options);
+        } else if (kind.where == store::keyspace || kind.where == store::lone_keyspace) {
+            placed_sets& sets = own.state->sets_of(kind.where);
+            written = co_await sets.space.update(sets.add, key, number, options);
         } else if (kind.where == store::kv) {
             const std::string text = std::to_string(number);
             written = co_await own.state->map.put(text, text, options);
@@ -310,8 +330,8 @@ private:
             co_return result<std::set<std::uint64_t>>(page, numbers);
         } else if (kind.where == store::object) {
             found.value = *own->open<number_set>(key);
-        } else if (kind.where == store::keyspace) {
-            found = co_await own.state->space.read<number_set>(key, everywhere);
+        } else if (kind.where == store::keyspace || kind.where == store::lone_keyspace) {
+            found = co_await own.state->sets_of(kind.where).space.read<number_set>(key, everywhere);
         } else {
             auto agent = own->open_agent<clerk>(key);
             auto& field = kind.where == store::loose_field ? agent.loose : agent.agreed;
@@ -350,9 +370,7 @@ private:
             world_.change_disk(machine, spoilt);
             remedies_.emplace_back([this, &machine] { world_.change_disk(machine, healthy_disk_); });
         };
-        // A new fault goes here. One that loses data also needs a remedy that accepts the loss, and must set
-        // `excused_until_`.
-        switch (const std::uint64_t chosen = random_.below(has_disks_ ? 13 : 7)) {
+        switch (const std::uint64_t chosen = random_.below(has_disks_ ? 16 : 7)) {
         case 0:
         case 1:
             // Without disks, a second crash could take a Raft group's majority for good.
@@ -396,6 +414,28 @@ private:
             tell("full-disk");
             spoil_disk(nullptr);
             break;
+        case 13:
+        case 14:
+        case 15:
+            // A second loss could take a Raft group's majority for good.
+            if (std::exchange(has_lost_data_, true)) {
+                break;
+            }
+            // A node with last copies does not start with damage.
+            if (chosen == 13 && !has_lone_keys_) {
+                tell("damaged-file");
+                world_.kill(machine);
+                world_.damage_any_file(machine, victim.options.directory);
+                world_.start(machine);
+                break;
+            }
+            tell("deleted-directory");
+            world_.damage_file(machine, {victim.options.directory});
+            remedies_.emplace_back([this, &machine] {
+                world_.kill(machine);
+                world_.start(machine);
+            });
+            break;
         default:
             tell("failing-disk");
             spoil_disk(chosen == 11 ? &net::sim::disk_plan::write_error_rate
@@ -416,7 +456,7 @@ private:
         // No fault may begin between a verdict and the requests that could disprove it.
         world_.run_for(3s);
         const net::nanoseconds ends = world_.elapsed() + (has_stop ? 32s : 22s);
-        has_crashed_ = false;
+        has_crashed_ = has_lost_data_ = false;
         story_ += ";";
         for (std::uint64_t left = random_.below(3) + (has_stop ? 0 : 1); left > 0; --left) {
             strike(ends);
@@ -432,6 +472,47 @@ private:
             remedy();
         }
         faults_ended_ = world_.elapsed();
+    }
+
+    /// Follows the verdict's advice if a shard has lost its last copy.
+    void accept_loss() {
+        if (!has_lone_keys_ || !has_lost_data_) {
+            return;
+        }
+        for (int second = 0; second < 20; ++second) {
+            restart_nodes();
+            world_.run_for(1s);
+        }
+        for (host& asked : cluster_) {
+            for (std::uint32_t shard = 0; asked.is_running() && shard < lone_shards; ++shard) {
+                const node_id named = asked.state->lone_keys->space.status(shard).lost_with;
+                if (named != 0 && named != asked.options.id) {
+                    return give_up(cluster_[named], asked);
+                }
+            }
+        }
+    }
+
+    void give_up(host& emptied, host& asked) {
+        ++tallies_["accepted-losses"];
+        world_.kill(emptied.machine());
+        world_.run_for(5s);
+        const auto removed =
+            await<result<>>(asked, [&] { return remove_with_loss(asked, emptied.options.id); }, 20s);
+        if (!removed || !*removed) {
+            cluster_.blame("a loss cannot be accepted: " + (removed ? removed->reason : "no answer"));
+        }
+        world_.damage_file(emptied.machine(), {emptied.options.directory});
+        world_.start(emptied.machine());
+        faults_ended_ = excused_until_ = world_.elapsed();
+    }
+
+    [[nodiscard]] static net::task<result<>> remove_with_loss(host& asked, node_id emptied) {
+        constexpr replication::departure kind = replication::departure::with_loss;
+        if (replication::member_service* const list = asked->admin().members()) {
+            co_return co_await list->remove(emptied, kind);
+        }
+        co_return co_await asked->admin().remove_member(emptied, kind);
     }
 
     // --- Stops.
@@ -533,16 +614,19 @@ private:
         return {};
     }
 
+    void restart_nodes() {
+        for (host& each : cluster_) {
+            // As its log says, a node that has outlived its Raft service must be restarted.
+            if (each.is_running() && !each.is_stopping && !each.state->map.group().status().failure.empty()) {
+                stop(each);
+            }
+        }
+        cluster_.start_machines();
+    }
+
     void expect_ok() {
         cluster_.blame(cluster_.poll(1s, faults_ended_ + healing_max - world_.elapsed(), [this] {
-            for (host& each : cluster_) {
-                // As its log says, a node that has outlived its Raft service must be restarted.
-                if (each.is_running() && !each.is_stopping &&
-                    !each.state->map.group().status().failure.empty()) {
-                    stop(each);
-                }
-            }
-            cluster_.start_machines();
+            restart_nodes();
             return find_complaint();
         }));
     }
@@ -551,6 +635,9 @@ private:
         host& reader = cluster_.any(random_);
         for (std::size_t kind = 0; kind < request_kinds.size() && !cluster_.has_failed(); ++kind) {
             const request_kind& wanted = request_kinds[kind];
+            if (!uses(kind)) {
+                continue;
+            }
             const auto found =
                 await<result<std::set<std::uint64_t>>>(reader, [&] { return read(reader, wanted); }, 5s);
             if (!found || !*found) {
@@ -571,9 +658,11 @@ private:
     const bool agrees_on_members_;
     /// The opposite of raft_options::failure_stops_node.
     const bool survives_raft_;
+    const bool has_lone_keys_;
     const net::sim::disk_plan healthy_disk_;
     bool is_writing_ = false;
     bool has_crashed_ = false;
+    bool has_lost_data_ = false;
     host* last_victim_ = nullptr;
     std::uint64_t numbers_ = 0;
     std::vector<confirmed_write> confirmed_;

@@ -389,7 +389,7 @@ void shard::end_stopping() {
 batch_vector shard::writes_so_far() {
     close_batch();
     // As in begin_stop(), a disk keeps the changes that have arrived without their batches.
-    return disk_ ? delta_.joined() : delta_.covered();
+    return disk_ && !disk_->is_lost() ? delta_.joined() : delta_.covered();
 }
 
 [[gnu::cold]] bool shard::would_lose(const batch_vector& batches,
@@ -397,9 +397,8 @@ batch_vector shard::writes_so_far() {
     const auto counts = [&](const peer_link& link) {
         return handover::can_take_over(progress(), link) && stays(link.peer.node);
     };
-    return !is_cache_ &&
-           handover::undelivered(progress(), batches, disk_ ? disk_->durable().entries() : batch_vector(),
-                                 counts) > 0;
+    batch_vector saved = disk_ && !disk_->is_lost() ? disk_->durable().entries() : batch_vector();
+    return !is_cache_ && handover::undelivered(progress(), batches, std::move(saved), counts) > 0;
 }
 
 [[gnu::cold]] bool shard::loses_writes() const {

@@ -234,6 +234,17 @@ BOOST_AUTO_TEST_CASE(writes_that_are_only_in_memory_forbid_a_stop_and_spoil_its_
     }
 }
 
+BOOST_AUTO_TEST_CASE(writes_in_a_deleted_directory_are_not_on_the_disk) {
+    judged_cluster here(true, {}, 0);
+    here.partition({3});
+    here[3]->open<text_set>("menu").update([](auto set) { set.add("tea"); });
+    here.world.run_for(5s);
+    here.world.damage_file(here.machine(3), {"/data"});
+    here.world.run_for(2s);
+    BOOST_TEST(has_text(here.may_stop(3).reason, "neither on its disk nor at a peer"));
+    BOOST_TEST(!here.stop(3).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(steady_writes_do_not_forbid_a_stop) {
     judged_cluster here(false, {.latency = 20ms, .disk = {}, .faults = {}}, 0);
     here.machine(3).here().spawn(add_steadily(here[3].get()));

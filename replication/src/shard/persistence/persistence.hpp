@@ -154,6 +154,9 @@ public:
 
     [[nodiscard]] bool is_damaged() const noexcept { return is_damaged_; }
 
+    /// True if the directory is gone, and with it all that was durable.
+    [[nodiscard]] bool is_lost() const noexcept { return journal_ != nullptr && journal_->is_lost(); }
+
     /// See shard_log::damage().
     [[nodiscard]] const std::string& damage() const noexcept { return log_.damage(); }
 
