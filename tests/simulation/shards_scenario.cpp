@@ -139,7 +139,8 @@ private:
         }
         plan.restart_after = 300ms;
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
-        if (random_.below(4) != 0) {
+        has_failing_disks_ = random_.below(4) == 0;
+        if (!has_failing_disks_) {
             plan.disk = {.sync = std::chrono::microseconds(random_.between(200, 20'000))};
         }
         return plan;
@@ -470,7 +471,8 @@ private:
         for (const shard_machine& each : cluster_) {
             for (std::uint32_t shard = 0; each.is_running() && shard < layout_.shards; ++shard) {
                 if (const node_id named = each.placed->space.status(shard).lost_with) {
-                    if (std::ranges::none_of(cluster_, &shard_machine::volume)) {
+                    // A disk that has failed from the start returns as empty as a new one.
+                    if (!has_failing_disks_ && std::ranges::none_of(cluster_, &shard_machine::volume)) {
                         return ledger_.fail(fmt::format("shard {} counts as lost, but no disk was", shard));
                     }
                     ++tallies_["lost_last_copies"];
@@ -606,6 +608,8 @@ private:
     const bool has_short_logs_;
     const bool has_zones_;
     const bool has_memory_limit_;
+    /// Set by draw_plan().
+    bool has_failing_disks_ = false;
     /// True once all nodes have been open together. Before that, each waits for all its peers, so none may go for good.
     bool has_opened_ = false;
     /// True once nodes no longer go away.

@@ -175,10 +175,13 @@ void shard_replica::watch_for_loss() {
         filled& own = std::get<filled>(life_);
         own.may_replace_lost_copy =
             own.may_replace_lost_copy && (space_.shared.members.size() == 1 || !space_.unreachable.empty());
-        // The first whole copy must be on its disk, or a crash would pass for a loss. A confirming copy is, unless the
-        // disk has failed. Later ones need only be open: a former replica never confirms, and may be all that is left.
-        const bool is_stored = quorum_->may_confirm(space_.shared.self.node) && !has_disk_trouble() &&
-                               !(copy_->data().has_disk() && copy_->data().disk()->is_interrupted());
+        // The first whole copy must be on its disk, or a crash would pass for a loss. Later ones need only be open: a
+        // former replica never confirms, and may be all that is left.
+        persistence* const disk = copy_->data().disk();
+        if (!own.is_whole && !own.opening && disk != nullptr && disk->is_filled()) {
+            own.opening = disk->save();
+        }
+        const bool is_stored = disk == nullptr || (own.opening && disk->has_saved(*own.opening));
         own.is_whole =
             own.is_whole || (!own.may_replace_lost_copy && (is_stored || losses_.missed_node() != 0));
         has_reported_loss_ = false;
@@ -302,7 +305,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
             advance(now, is_in_use);
         }
     }
-    // The recovery of a disk causes no review.
+    // A sync causes no review.
     if (needs_review_ || (!is_whole() && !peers_.empty() && counts_here())) {
         watch_for_loss();
     }

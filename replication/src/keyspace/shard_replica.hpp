@@ -159,6 +159,8 @@ private:
         bool may_replace_lost_copy = false;
         /// See loss_watch.hpp.
         bool is_whole = false;
+        /// The position from which on the disk shows that the copy has been open.
+        std::optional<persistence::position> opening = {};
         /// Set while the copy refuses writes, because this node is about to drop it.
         std::optional<replication::detail::shard::departure_state> departure = {};
     };
