@@ -136,22 +136,24 @@ struct early_start : test_cluster {
         one.options.directory = "/data";
         one.options.tuning.durability.journal.segment_bytes = 16'384;
         one.types = type_registry();
-        one.types.add<counter>();
+        one.types.add<replication::counter>();
         one.types.add<rights>("rights");
         settle();
         one->open<rights>("seats").update([](auto seats) { seats.increment(3); });
-        one->open<counter>("gone").update([](auto gone) { gone.increment(); });
+        one->open<replication::counter>("gone").update([](auto gone) { gone.increment(); });
         for (int left = 200; left > 0; --left) {
             hits().update([](auto count) { count.increment(); });
             await(one, one->until_durable()).throw_if_failed();
         }
-        one->open<counter>("gone").remove();
+        one->open<replication::counter>("gone").remove();
         await(one, one->until_durable()).throw_if_failed();
         restart(one);
         await([this] { return one.is_running(); });
     }
 
-    [[nodiscard]] object<counter> hits() const { return one->open<counter>("hits"); }
+    [[nodiscard]] object<replication::counter> hits() const {
+        return one->open<replication::counter>("hits");
+    }
 
     [[nodiscard]] static std::error_code error_of(const std::function<void()>& call) {
         try {
@@ -168,7 +170,7 @@ struct early_start : test_cluster {
 BOOST_FIXTURE_TEST_SUITE(unread_directory_test, early_start)
 
 BOOST_AUTO_TEST_CASE(calls_that_cannot_wait_are_refused_throughout_the_recovery) {
-    object<counter> kept = hits();
+    object<replication::counter> kept = hits();
     const auto add = [](auto count) {
         count.increment();
     };
@@ -202,7 +204,7 @@ BOOST_AUTO_TEST_CASE(other_calls_wait_within_their_timeouts) {
     const auto reached = spawn(one, one->reach(causal_token()));
     const auto barrier = spawn(one, one->write_barrier(consistency_level::local));
     const auto seats = spawn(one, one->open<rights>("seats").acquire(4));
-    const auto listed = spawn(one, one->list<counter>(""));
+    const auto listed = spawn(one, one->list<replication::counter>(""));
     BOOST_TEST(!one->has_reached(causal_token()));
     await([&] { return reached->has_value() || barrier->has_value() || seats->has_value(); });
     BOOST_TEST(one.has_objects());
@@ -224,10 +226,10 @@ BOOST_AUTO_TEST_CASE(subscribers_begin_with_all_that_the_disk_holds) {
     std::vector<subscription> all;
     await([&] {
         for (const char* const key : {"hits", "gone"}) {
-            all.push_back(one->open<counter>(key).on_change(show, [&] { ++loads; }));
-            all.push_back(one->open<counter>(key).on_change(show_event, [&] { ++loads; }));
-            all.push_back(one->on_change_prefix<counter>(key, show_event, [&] { ++loads; }));
-            static_cast<void>(one->open<counter>(key).on_change(show));
+            all.push_back(one->open<replication::counter>(key).on_change(show, [&] { ++loads; }));
+            all.push_back(one->open<replication::counter>(key).on_change(show_event, [&] { ++loads; }));
+            all.push_back(one->on_change_prefix<replication::counter>(key, show_event, [&] { ++loads; }));
+            static_cast<void>(one->open<replication::counter>(key).on_change(show));
         }
         return one.has_objects();
     });
