@@ -97,7 +97,7 @@ struct confirmed_write {
 struct placed_sets {
     replication::keyspace& space;
     replication::keyspace_operation<number_set, std::uint64_t> add = space.define<number_set, std::uint64_t>(
-        "add", [](auto set, std::uint64_t number) { set.add(number); });
+        "add to " + space.options().name, [](auto set, std::uint64_t number) { set.add(number); });
 };
 
 /// One process's access to the state.
