@@ -211,7 +211,8 @@ BOOST_AUTO_TEST_CASE(a_slow_leader_holds_back_the_commands_of_fast_followers) {
     const receipts results =
         here.await(2, push_numbers(here.group(2), {.prefix = "a", .count = 200, .in_flight = 50}));
     BOOST_TEST(count_of(results, outcome::ok) == 200);
-    BOOST_TEST(here.state(1).list.size() >= 150U);
+    // The leader is about one window behind: it has 149 to 151 commands, depending on the seed, and 11 without the limit.
+    BOOST_TEST(here.state(1).list.size() >= 145U);
     check_order(here.state(2).all(), results, "a");
 }
 
