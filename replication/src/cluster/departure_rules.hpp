@@ -38,7 +38,7 @@ struct inventory_query {
 struct shard_inventory {
     static constexpr bool is_memberwise = true;
 
-    /// True if the departing node may store data of the shard.
+    /// True if the departing node may store data of the shard, or if its ban would accept the loss of the shard.
     bool is_held = false;
     /// True if the answering node has a copy that is open, and counts towards consistency levels.
     bool vouches = false;

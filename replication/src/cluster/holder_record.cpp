@@ -60,7 +60,7 @@ bool holder_record::is_up_to_date() const {
 
 std::vector<node_id> holder_record::at_start(std::uint64_t keyspace, std::uint32_t shard) const {
     std::vector<node_id> found;
-    for (const codec::list_row& each : first_list_.rows) {
+    for (const codec::list_row& each : first_rows_) {
         if (each.claim != 0 && may_hold(each, keyspace, shard)) {
             found.push_back(node_id(each.node));
         }
@@ -68,9 +68,21 @@ std::vector<node_id> holder_record::at_start(std::uint64_t keyspace, std::uint32
     return found;
 }
 
+[[gnu::cold]] void holder_record::record_start() {
+    for (const auto& [node, row] : members_.rows()) {
+        first_formers_.emplace_back(node, row.former_incarnation);
+    }
+}
+
+bool holder_record::is_newly_emptied(node_id node) const noexcept {
+    const auto row = members_.rows().find(node);
+    return !first_formers_.empty() && row != members_.rows().end() &&
+           std::ranges::count(first_formers_, std::pair(node, row->second.former_incarnation)) == 0;
+}
+
 void holder_record::adopt(const codec::raft_member_list& list) {
     if (list_.number == 0) {
-        first_list_ = list;
+        first_rows_ = list.rows;
     }
     list_ = list;
 }

@@ -62,6 +62,12 @@ public:
     /// Returns the nodes that named the shard in the first Raft-managed list that this process has adopted, ascending.
     [[nodiscard]] std::vector<node_id> at_start(std::uint64_t keyspace, std::uint32_t shard) const;
 
+    /// Must be called once the members are read from the disk, and before the first link.
+    void record_start();
+
+    /// False if the node's last loss of data, if any, was already known at record_start(); also before that call.
+    [[nodiscard]] bool is_newly_emptied(node_id node) const noexcept;
+
 private:
     /// The claim of a process that has not called renew(). It accepts an equal row of an earlier process.
     static constexpr std::uint64_t first_claim = 1;
@@ -72,7 +78,9 @@ private:
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;
-    codec::raft_member_list first_list_;
+    std::vector<codec::list_row> first_rows_;
+    /// Each node's codec::member::former_incarnation at record_start().
+    std::vector<std::pair<node_id, std::uint64_t>> first_formers_;
 };
 
 } // namespace phoenix::replication

@@ -453,7 +453,8 @@ keyspace_inventory keyspace_machine::take_inventory(const inventory_query& query
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);
         found.shards.push_back(
-            {.is_held = std::ranges::binary_search(own.holders(), query.node),
+            {.is_held =
+                 std::ranges::binary_search(own.holders(), query.node) || own.is_given_up_with(query.node),
              .vouches = own.quorum() != nullptr && own.quorum()->vouches(),
              .counted = own.quorum() != nullptr ? own.quorum()->counted() : std::vector<node_id>(),
              .would_be_replica = std::ranges::binary_search(assigned[number], shared().self.node)});

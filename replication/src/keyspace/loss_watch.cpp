@@ -15,11 +15,11 @@ std::string advice_on_loss(node_id node) {
         node);
 }
 
-void loss_watch::update(bool is_whole) {
+void loss_watch::update(own_copy own) {
     if (space_.options.is_cache) {
         return;
     }
-    if (const node_id seen = is_whole ? space_.shared.self.node : find_whole_peer()) {
+    if (const node_id seen = own == own_copy::whole ? space_.shared.self.node : find_whole_peer()) {
         // Until a restore is complete, the backup replaces a lost copy.
         sighting_ = space_.shared.is_restoring ? sighting::given_up : sighting::present;
         node_ = seen;
@@ -44,8 +44,12 @@ void loss_watch::update(bool is_whole) {
         sighting_ = sighting::given_up;
         bans_ = {};
     }
-    if (const node_id emptied = sighting_ == sighting::never ? find_emptied_node() : node_id()) {
+    if (const node_id emptied = sighting_ == sighting::never ? find_emptied_node(own) : node_id()) {
         begin_missing(emptied);
+    }
+    // No ban of another node excuses a damaged copy: the damage may have erased old bans, which would then seem new.
+    if (own == own_copy::damaged && sighting_ != sighting::missed) {
+        begin_missing(space_.shared.self.node);
     }
     for (const auto& [link, peer] : peers_) {
         // A peer with other bans may not have heard of the acceptance yet. Its claim counts only while it lasts.
@@ -55,6 +59,10 @@ void loss_watch::update(bool is_whole) {
             begin_missing(named);
         }
     }
+}
+
+bool loss_watch::is_given_up_with(node_id node) const noexcept {
+    return std::ranges::any_of(bans_, [node](const auto& each) { return each.first == node; });
 }
 
 void loss_watch::begin_missing(node_id node) {
@@ -89,20 +97,28 @@ node_id loss_watch::find_whole_peer() const noexcept {
     return 0;
 }
 
-node_id loss_watch::find_emptied_node() const {
+node_id loss_watch::find_emptied_node(own_copy own) const {
     const service_state& shared = space_.shared;
     std::vector<node_id> nodes;
     if (shared.node.members->number() == 0 && space_.was_on_disk) {
         nodes = first_replicas_;
         nodes.insert(nodes.end(), replicas_.begin(), replicas_.end());
-    } else if (shared.node.log != nullptr &&
-               row_of(shared.self.node).first_incarnation != shared.self.incarnation) {
-        nodes = shared.node.placed->holders().at_start(space_.id, number_);
+        // A separated directory gets a new first incarnation, and keeps its data.
+        std::erase(nodes, shared.self.node);
+    } else if (shared.node.log != nullptr) {
+        const holder_record& holders = shared.node.placed->holders();
+        const bool has_past = row_of(shared.self.node).first_incarnation != shared.self.incarnation;
+        nodes = holders.at_start(space_.id, number_);
+        // A node whose loss this disk already knew may have claimed the shard afterwards, for a new keyspace. Only its
+        // own list tells whether it has done so in an earlier process, so such a node reports itself. A separated
+        // directory also has a former incarnation, but its copies are whole, or it is alone.
+        std::erase_if(nodes, [&](node_id node) {
+            return node == shared.self.node ? own == own_copy::open || shared.members.size() <= 1
+                                            : !has_past || !holders.is_newly_emptied(node);
+        });
     }
-    // This node is left out, since a separated directory gets a new first incarnation, and keeps its data.
-    const auto found = std::ranges::find_if(nodes, [&](node_id node) {
-        return node != shared.self.node && row_of(node).former_incarnation > row_of(node).ban;
-    });
+    const auto found = std::ranges::find_if(
+        nodes, [this](node_id node) { return row_of(node).former_incarnation > row_of(node).ban; });
     return found != nodes.end() ? *found : node_id();
 }
 

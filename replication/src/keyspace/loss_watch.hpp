@@ -1,6 +1,6 @@
 // Tells a shard whose copies are all lost from one that has never had a copy. Both look empty to a census.
 //
-//   losses.update(is_whole);                        // whenever the peers or the members have changed
+//   losses.update(own_copy::whole);                 // whenever the peers or the members have changed
 //   if (losses.missed_node() != 0) { ... }          // no copy of the shard may begin empty
 //
 // Every node watches every shard, whether it is a replica or not. A copy is *whole* once it has been open, or was filled
@@ -10,8 +10,9 @@
 // has named the shard, and has demanded departure::with_loss (cluster/departure_rules.hpp).
 //
 // After a restart of all nodes, only their disks know. A node then misses a shard if its disk shows that the keyspace
-// was in use, and a replica has since come back without its data (codec::member::former_incarnation). Without disks,
-// the keyspace begins anew. Caches are not watched. Use the class only on the loop's thread.
+// was in use, and a replica has since come back without its data (codec::member::former_incarnation). A node also misses
+// a shard for as long as its own copy is damaged, and it sees no whole one. Without disks, the keyspace begins anew.
+// Caches are not watched. Use the class only on the loop's thread.
 #pragma once
 
 #include "keyspace/service_state.hpp"
@@ -34,8 +35,13 @@ public:
                const std::vector<node_id>& replicas) noexcept
         : space_(space), number_(number), peers_(peers), replicas_(replicas) {}
 
-    /// `is_whole` describes this node's copy.
-    void update(bool is_whole);
+    /// `closed` includes a node without a copy. An `open` copy is not whole yet.
+    enum class own_copy : std::uint8_t { closed, damaged, open, whole };
+
+    void update(own_copy own);
+
+    /// True if a ban of this node would count as the acceptance of a loss. The node need not be a holder any more.
+    [[nodiscard]] bool is_given_up_with(node_id node) const noexcept;
 
     /// Sets the fields that tell the peers of a missed shard.
     void describe(codec::announced_copy& own) const noexcept;
@@ -59,7 +65,7 @@ private:
     /// Returns a peer with a whole copy whose process has no known successor; 0 if there is none.
     [[nodiscard]] node_id find_whole_peer() const noexcept;
     /// Returns a node that has lost its directory, and had the shard before this process began; 0 if there is none.
-    [[nodiscard]] node_id find_emptied_node() const;
+    [[nodiscard]] node_id find_emptied_node(own_copy own) const;
     void begin_missing(node_id node);
     void record_bans();
 

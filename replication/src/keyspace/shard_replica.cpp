@@ -137,11 +137,6 @@ bool shard_replica::may_finish_loading() {
         std::ranges::any_of(peers_, lacks_channel)) {
         return false;
     }
-    // If all copies are damaged, a census would open them with whatever is left.
-    if (const persistence* const disk = copy_->data().disk();
-        disk != nullptr && disk->is_damaged() && !space_.options.is_cache && !has_loaded_peer()) {
-        return false;
-    }
     const bool is_late = load_deadline_ <= space_.shared.node.loop->now();
     if (is_intact() && (space_.awaited.empty() || is_late)) {
         return true;
@@ -183,6 +178,9 @@ void shard_replica::watch_for_loss() {
         // The first whole copy must be on its disk, or a crash would pass for a loss. Later ones need only be open: a
         // former replica never confirms, and may be all that is left.
         persistence* const disk = copy_->data().disk();
+        if (disk != nullptr && !own.may_replace_lost_copy) {
+            disk->confirm_filled();
+        }
         if (!own.is_whole && !own.opening && disk != nullptr && disk->is_filled()) {
             own.opening = disk->save();
         }
@@ -191,7 +189,10 @@ void shard_replica::watch_for_loss() {
             own.is_whole || (!own.may_replace_lost_copy && (is_stored || losses_.missed_node() != 0));
         has_reported_loss_ = false;
     }
-    losses_.update(is_whole());
+    using enum loss_watch::own_copy;
+    const bool is_damaged =
+        copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->is_damaged();
+    losses_.update(is_whole() ? whole : stage() == copy_stage::loaded ? open : is_damaged ? damaged : closed);
     if (const node_id node = is_replica_ && !has_reported_loss_ ? lost_with() : node_id()) {
         has_reported_loss_ = true;
         log(net::log_level::error, "shard_lost", "this copy stays closed; " + advice_on_loss(node));
@@ -385,6 +386,10 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
     life_ = filling{};
     incarnation_ = placed->data.self().incarnation;
     placed->data.set_cache(space_.options.is_cache);
+    if (persistence* const disk = placed->data.disk()) {
+        // A restart takes a filled copy for a whole one, so filled::may_replace_lost_copy must be ruled out first.
+        disk->withhold_filled();
+    }
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
     quorum_.emplace(space_, number_, *copy_, peers_, replicas_);

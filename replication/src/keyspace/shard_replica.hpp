@@ -86,6 +86,11 @@ public:
     /// See shard_status::lost_with.
     [[nodiscard]] node_id lost_with() const;
 
+    /// True if a ban of this node would make the shard begin without its lost copy.
+    [[nodiscard]] bool is_given_up_with(node_id node) const noexcept {
+        return losses_.is_given_up_with(node);
+    }
+
     /// True if this node is a replica, and has loaded.
     [[nodiscard]] bool counts_here() const noexcept {
         return is_replica_ && stage() == codec::copy_stage::loaded;

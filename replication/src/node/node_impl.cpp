@@ -235,6 +235,7 @@ net::task<> node_impl::run() {
     if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
         members_.merge({.node = self().node, .first_incarnation = self().incarnation});
     }
+    placed_.holders().record_start();
     if (!is_non_member_) {
         shard_.life().begin(loop_.now());
     }
@@ -489,15 +490,8 @@ std::string node_impl::loading_obstacle() const {
     return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
 }
 
-[[gnu::cold]] void node_impl::mismatched(const greeting& met, handshake::side side,
-                                         const std::string& address) {
-    if (!shard_.is_loading() || mesh_.peers() != 0 || codec::is_admin_client(met.peer.node)) {
-        return;
-    }
-    // A node that knows its members ignores strangers that dial it. If TLS fails, the other side has not named itself.
-    const std::vector<node_id> members = others().other_members();
-    if (side == handshake::side::acceptor && shard_.has_disk() && shard_.life().has_data() &&
-        (met.peer.node == 0 ? members.empty() : !std::ranges::binary_search(members, met.peer.node))) {
+[[gnu::cold]] void node_impl::mismatched(const greeting& met, const std::string& address) {
+    if (!shard_.is_loading() || mesh_.peers() != 0) {
         return;
     }
     // The text may come from an unauthenticated peer.

@@ -211,7 +211,7 @@ private:
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
     void fenced(std::uint64_t highest) override;
-    void mismatched(const greeting& met, handshake::side side, const std::string& address) override;
+    void mismatched(const greeting& met, const std::string& address) override;
 
     [[nodiscard]] std::uint64_t list_id() const noexcept override {
         return source_ != nullptr ? source_->list_id() : peers_list_id_;

@@ -21,9 +21,9 @@ public:
     /// `highest` is the highest incarnation of this node that the peer knows.
     virtual void fenced(std::uint64_t highest) = 0;
 
-    /// Called after a handshake with greeting::is_mismatch. `side` is this node's side.
-    virtual void mismatched(const greeting& /*met*/, handshake::side /*side*/,
-                            const std::string& /*address*/) {}
+    /// Called after a handshake with greeting::is_mismatch at an address that this node has dialled. Incoming
+    /// connections are not reported, since any stranger can cause such a refusal.
+    virtual void mismatched(const greeting& /*met*/, const std::string& /*address*/) {}
 
     /// Called when the result of mesh::targets() changes. If the only reason is that a session has begun or ended,
     /// session_up() or session_down() is called instead.

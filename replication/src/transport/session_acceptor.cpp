@@ -62,9 +62,6 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     if (met.refusal) {
         record_refusal(met, address);
     }
-    if (met.is_mismatch) {
-        state_.handler.mismatched(met, handshake::side::acceptor, address);
-    }
 }
 
 void session_acceptor::log_failure(const greeting& met, const transport& connection,

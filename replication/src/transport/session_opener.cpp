@@ -112,7 +112,7 @@ net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint w
         state_.check_fenced(*met.refusal);
     }
     if (met.is_mismatch) {
-        state_.handler.mismatched(met, handshake::side::dialer, where.to_string());
+        state_.handler.mismatched(met, where.to_string());
     }
     dial_result result;
     result.is_self = met.is_self;

@@ -1,6 +1,7 @@
 // A shard that has lost all its copies answers with errors until the loss is accepted.
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/health.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../node/removal_lab.hpp"
 #include "storage/file_io.hpp"
@@ -49,6 +50,11 @@ net::task<> damage_journal(std::string directory) {
             co_await damaged.write_at(5000, noise);
         }
     }
+}
+
+net::task<> repair_objects() {
+    const directory_report found = co_await repair_directory("/objects");
+    static_cast<void>(found);
 }
 
 /// Four nodes with a filled keyspace.
@@ -129,8 +135,20 @@ struct losing_lab : removal_lab {
 
     /// Follows the advice of the verdict.
     void accept_loss(int lost_keys) {
+        remove_named_nodes();
+        const losable_reads answers = read_all(2);
+        BOOST_TEST(answers.missing == lost_keys);
+        expect_recovery();
+    }
+
+    void remove_named_nodes() {
         for (std::uint32_t shard = 0; shard < 16; ++shard) {
-            if (const node_id named = placed(2)->space.status(shard).lost_with) {
+            // Each damaged copy is named in turn.
+            for (int round = 0; round < 2; ++round) {
+                const node_id named = placed(2)->space.status(shard).lost_with;
+                if (named == 0) {
+                    break;
+                }
                 switch_off({named});
                 BOOST_TEST(!remove(2, named, departure::for_good).is_ok());
                 BOOST_TEST_REQUIRE(is_outcome(remove(2, named, departure::with_loss), ok, "loses all data"));
@@ -140,12 +158,39 @@ struct losing_lab : removal_lab {
                 world.run_for(15s);
             }
         }
+    }
+
+    void expect_recovery() {
         const losable_reads answers = read_all(2);
-        BOOST_TEST(answers.missing == lost_keys);
         BOOST_TEST(answers.failed == 0, answers.error);
         BOOST_TEST(write_all() == losable_keys);
         const cluster_health health = await(at(2), check_health(*at(2)));
         BOOST_TEST((health.level == health_level::ok), health.summary);
+    }
+
+    /// Starts the nodes that are down, and damages the journals of these.
+    void start_damaged(std::initializer_list<std::size_t> damaged) {
+        for (const std::size_t id : damaged) {
+            at(id).prepare = [] {
+                return damage_journal("/objects");
+            };
+        }
+        start_machines();
+        world.run_for(15s);
+        for (const std::size_t id : damaged) {
+            BOOST_TEST_REQUIRE(has_logged(at(id), "data_damaged"));
+            at(id).prepare = [&which = at(id)] {
+                return prepare_disk(which.options);
+            };
+        }
+    }
+
+    void add_fifth_node() {
+        test_node& added = add_host(has_raft ? disk : no_service);
+        added.options.directory = "/objects";
+        added.options.peers = addresses(4);
+        restart(added);
+        world.run_for(15s);
     }
 
     void empty_directory(test_node& emptied) const {
@@ -227,18 +272,118 @@ BOOST_AUTO_TEST_CASE(keys_fail_if_all_their_copies_are_damaged) {
     here.expect_loss();
 }
 
-BOOST_AUTO_TEST_CASE(an_emptied_node_that_has_opened_alone_closes_its_shards_when_the_others_dial_it) {
-    losing_lab here(member_kind::gossiped, 1, true);
+BOOST_AUTO_TEST_CASE(a_damaged_copy_is_no_source_for_an_emptied_one) {
+    losing_lab here(member_kind::gossiped, 2, true);
+    here.switch_off({1, 2, 3, 4});
+    // No other disk shows that the keyspace was in use.
+    for (const std::size_t id : {1, 2, 4}) {
+        here.empty_directory(here[id]);
+        here[id].options.life.starts_leniently = true;
+    }
+    std::size_t held = 0;
+    here.start_damaged({3});
+    for (std::uint32_t shard = 0; shard < 16; ++shard) {
+        const shard_status status = here.placed(3)->space.status(shard);
+        if (std::ranges::count(status.replicas, node_id(3)) != 0) {
+            ++held;
+            BOOST_TEST((status.role == shard_role::loading && status.lost_with != 0), "shard " << shard);
+        }
+    }
+    BOOST_TEST(held > 0U);
+}
+
+BOOST_AUTO_TEST_CASE(damaged_copies_stay_closed_until_their_loss_is_accepted_or_they_are_repaired) {
+    for (const bool repairs : {false, true}) {
+        BOOST_TEST_INFO_SCOPE("repairs " << repairs);
+        losing_lab here(member_kind::gossiped, 2, true);
+        here.switch_off({1, 2, 3, 4});
+        here.start_damaged({3, 4});
+        const int lost = here.expect_loss();
+        here.add_fifth_node();
+        BOOST_TEST(here.expect_loss() == lost);
+        if (repairs) {
+            here.switch_off({3});
+            here[3].prepare = repair_objects;
+            here.start_machines();
+            here.world.run_for(15s);
+        } else {
+            here.remove_named_nodes();
+        }
+        here.expect_recovery();
+    }
+}
+
+BOOST_AUTO_TEST_CASE(only_a_removal_with_loss_gives_up_a_shard_that_has_moved_away_from_the_emptied_node) {
+    losing_lab here(member_kind::raft, 1, true);
     here.switch_off({4});
+    here.add_fifth_node();
     here.empty_directory(here[4]);
-    here[4].options.peers.clear();
-    here.partition({4});
-    here.world.start(here.machine(4));
-    here.world.run_for(10s);
-    BOOST_TEST_REQUIRE(here.placed(4)->space.status().holding == 16U);
-    here.heal();
+    here.start_machines();
     here.world.run_for(15s);
-    here.expect_loss();
+    std::vector<std::uint32_t> moved;
+    for (std::uint32_t shard = 0; shard < 16; ++shard) {
+        const shard_status status = here.placed(2)->space.status(shard);
+        if (status.lost_with == 4 && status.replicas == ids{5}) {
+            moved.push_back(shard);
+        }
+    }
+    BOOST_TEST_REQUIRE(!moved.empty());
+    here.switch_off({4});
+    const std::string reason = here.remove(2, 4, departure::for_good).reason;
+    const std::size_t begin = reason.find("all data of shard");
+    BOOST_TEST_REQUIRE(begin != std::string::npos, reason);
+    const std::string listed = reason.substr(begin, reason.find(" of 'placed'") - begin) + ",";
+    for (const std::uint32_t shard : moved) {
+        BOOST_TEST(listed.find(" " + std::to_string(shard) + ",") != std::string::npos, reason);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_disk_that_was_replaced_earlier_casts_no_doubt_on_a_new_keyspace) {
+    for (const member_kind kind : {member_kind::gossiped, member_kind::raft}) {
+        BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind));
+        losing_lab here(kind, 2, true);
+        here.switch_off({1});
+        here.empty_directory(here[1]);
+        here.start_machines();
+        here.world.run_for(15s);
+        keyspace* added = nullptr;
+        for (test_node& each : here.nodes()) {
+            each.on_start = [&added, before = each.on_start](node& self) {
+                before(self);
+                added = &self.open_keyspace({.name = "added", .shards = 16, .factor = 1});
+            };
+            here.restart(each, net::sim::ending::stopped);
+            here.world.run_for(1s);
+        }
+        here.world.run_for(15s);
+        BOOST_TEST(added->status().unavailable == 0U);
+        here.shut_down();
+    }
+}
+
+BOOST_AUTO_TEST_CASE(
+    an_emptied_node_that_has_opened_alone_closes_its_shards_when_dialled_even_after_restarts) {
+    for (const bool restarts_alone : {false, true}) {
+        BOOST_TEST_INFO_SCOPE("restarts_alone " << restarts_alone);
+        losing_lab here(member_kind::gossiped, 1, true);
+        here.switch_off({4});
+        here.empty_directory(here[4]);
+        here[4].options.peers.clear();
+        here.partition({4});
+        here.world.start(here.machine(4));
+        here.world.run_for(10s);
+        if (restarts_alone) {
+            here.restart(here[4]);
+            here.world.run_for(10s);
+        }
+        BOOST_TEST_REQUIRE(here.placed(4)->space.status().holding == 16U);
+        here.heal();
+        here.world.run_for(15s);
+        const int lost = here.expect_loss();
+        here.restart(here[4]);
+        here.world.run_for(15s);
+        BOOST_TEST(here.expect_loss() == lost);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_cache_and_a_cluster_without_survivors_begin_anew) {

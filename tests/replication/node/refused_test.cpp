@@ -151,36 +151,62 @@ BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
     };
     for (const auto& [advice, make_mistake] : mistakes) {
         for (const bool has_disk : {true, false}) {
-            for (const bool dials : {true, false}) {
-                BOOST_TEST_INFO_SCOPE(advice << ", has_disk " << has_disk << ", dials " << dials);
-                testing::test_cluster here;
-                for (test_node& each : here.add_mesh(3)) {
-                    each.options.directory = has_disk ? "/" : "";
-                    each.options.life.starts_leniently = true;
-                }
-                here.world.run_for(5s);
-                test_node& changed = here[3];
-                make_mistake(changed.options);
-                changed.options.peers.resize(dials ? 3 : 0);
-                here.restart(changed);
-                here.world.run_for(40s);
-                const std::string text = readiness_text(changed);
-                BOOST_TEST(text.starts_with("loading: no peer accepts it"), text);
-                BOOST_TEST(text.find(advice) != std::string::npos, text);
-                BOOST_TEST(changed.has_said("keeps loading, because no peer accepts it"));
-                BOOST_TEST(readiness_text(here[1]) == "ready");
-
-                // One peer that accepts a node outweighs one that refuses it.
-                here.restart(here[1]);
-                here.world.run_for(15s);
-                BOOST_TEST(readiness_text(here[1]) == "ready");
-
-                // A refusal counts only while its peer runs.
-                here.world.kill(here.machine(1));
-                here.world.kill(here.machine(2));
-                here.world.run_for(30s);
-                BOOST_TEST(readiness_text(changed) == "ready");
+            BOOST_TEST_INFO_SCOPE(advice << ", has_disk " << has_disk);
+            testing::test_cluster here;
+            for (test_node& each : here.add_mesh(3)) {
+                each.options.directory = has_disk ? "/" : "";
+                each.options.life.starts_leniently = true;
             }
+            here.world.run_for(5s);
+            test_node& changed = here[3];
+            make_mistake(changed.options);
+            here.restart(changed);
+            here.world.run_for(40s);
+            const std::string text = readiness_text(changed);
+            BOOST_TEST(text.starts_with("loading: no peer accepts it"), text);
+            BOOST_TEST(text.find(advice) != std::string::npos, text);
+            BOOST_TEST(changed.has_said("keeps loading, because no peer accepts it"));
+            BOOST_TEST(readiness_text(here[1]) == "ready");
+
+            // One peer that accepts a node outweighs one that refuses it.
+            here.restart(here[1]);
+            here.world.run_for(15s);
+            BOOST_TEST(readiness_text(here[1]) == "ready");
+
+            // A refusal counts only while its peer runs.
+            here.world.kill(here.machine(1));
+            here.world.kill(here.machine(2));
+            here.world.run_for(30s);
+            BOOST_TEST(readiness_text(changed) == "ready");
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_stranger_keeps_no_node_from_becoming_ready) {
+    const net::testing::test_authority authority("root", net::wall_time(1'600'000'000s));
+    for (const bool has_disk : {false, true}) {
+        for (const bool uses_tls : {false, true}) {
+            BOOST_TEST_INFO_SCOPE("has_disk " << has_disk << ", uses_tls " << uses_tls);
+            testing::test_cluster here;
+            for (test_node& each : here.add_mesh(2)) {
+                each.options.directory = has_disk ? "/" : "";
+                each.options.life.starts_leniently = true;
+            }
+            here.world.run_for(5s);
+            here.shut_down();
+            // The stranger has the id of the absent member, but another address.
+            node_options& stranger = here.add_dialling({1}).options;
+            stranger.id = 2;
+            stranger.secret = "the secret of another cluster";
+            if (uses_tls) {
+                stranger.security.tls = tls_mode::required;
+                stranger.security.credentials =
+                    authority.credentials_for({.names = "URI:phoenix://lab/node/2", .until = 900h});
+            }
+            here.world.start(here.machine(1));
+            here.world.run_for(40s);
+            BOOST_TEST_REQUIRE(here[1].has_said("no session with 10.0.0.3"));
+            BOOST_TEST(readiness_text(here[1]) == "ready");
         }
     }
 }

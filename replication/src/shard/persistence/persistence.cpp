@@ -114,6 +114,7 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     continuity_ = found.has_gap ? continuity::has_gap : continuity::complete;
     is_damaged_ = found.is_damaged;
     is_filled_ = found.is_filled && !found.is_damaged;
+    was_filled_ = found.is_filled && tag_.shard.is_placed();
     if (journal_->interruptions() > 0) {
         // The rows of other shards have overflowed the journal, which has dropped the records that it repeats.
         interrupt();
@@ -185,14 +186,20 @@ void persistence::append(record_kind kind, const codec::frame& content) {
 }
 
 codec::member persistence::saved_row(codec::member row) const {
-    if (!is_filled_ && row.node == self().node) {
+    if (!is_filled_ && !was_filled_ && row.node == self().node) {
         row.marks.insert(row.marks.begin(), unfilled_mark);
     }
     return row;
 }
 
+void persistence::confirm_filled() {
+    if (std::exchange(withholds_filled_, false) && !is_filled_ && journal_ != nullptr) {
+        update_filled();
+    }
+}
+
 void persistence::update_filled() {
-    if (!loaded_ && is_open()) {
+    if (!loaded_ && is_open() && !withholds_filled_) {
         loaded_ = delta_.joined();
     }
     // A transfer reaches the disk only with the next snapshot. If the mark were removed earlier, a crash would leave a

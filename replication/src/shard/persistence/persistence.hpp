@@ -114,6 +114,11 @@ public:
     /// False while the disk may have only a part of the copy: it has not loaded since it was created or damaged.
     [[nodiscard]] bool is_filled() const noexcept { return is_filled_; }
 
+    /// Keeps is_filled() from becoming true until confirm_filled(), even if the copy opens.
+    void withhold_filled() noexcept { withholds_filled_ = true; }
+
+    void confirm_filled();
+
     /// See durability_status::needs_restart.
     [[nodiscard]] bool needs_restart() const noexcept { return is_open() && !has_all_durable(); }
 
@@ -289,6 +294,10 @@ private:
     bool is_closed_ = false;
     bool is_damaged_ = false;
     bool is_filled_ = false;
+    /// True if a placed copy was filled before it was damaged. The directory's damage mark alone then casts doubt on it,
+    /// so that repair_directory() can put it back into service.
+    bool was_filled_ = false;
+    bool withholds_filled_ = false;
     /// The batches with which a copy has finished loading, until `is_filled_`.
     std::optional<batch_vector> loaded_;
     std::uint64_t transfers_seen_ = 0;
