@@ -241,7 +241,7 @@ exit_code recover(raft_arguments& options) {
         options.access.ask(best.address, detail::raft_command{raft_verb::recover, best.group}),
         fmt::format("\nRecovered: {} is now the only member, with the log up to entry {}.\n"
                     "Next, for each of the other peers, including lost ones that come back:\n"
-                    "  1. Stop it, and remove the directory `raft` from its --data directory.\n"
+                    "  1. Stop it, and remove `raft` and `raft.used` from its --data directory.\n"
                     "  2. Start it. Unless it joins by itself, run `phoenix-admin raft add ID {}`.\n"
                     "Never start lost peers with their old directories: they could form a second group.",
                     best.name(), best.last.second, best.address));

@@ -55,8 +55,9 @@ public:
 
     /// Like flag_set::parse().
     [[nodiscard]] bool parse(int argc, char** argv);
-    /// Returns the exit status.
-    [[nodiscard]] int run();
+    void run();
+    /// Returns the exit status: `usual`, unless the node has ended with a loss of writes, which it then logs.
+    [[nodiscard]] int finish(int usual) const;
 
     /// Needs no loop.
     void announce(net::log_level level, std::string_view event, std::string_view message) const;
@@ -155,7 +156,7 @@ void daemon_run::configure() {
     }
 }
 
-int daemon_run::run() {
+void daemon_run::run() {
     report_crashes(options_.name + ' ' + options_.version, options_.node.id);
     // The program must not end if it logs to a closed pipe.
     (void)std::signal(SIGPIPE, SIG_IGN);
@@ -173,11 +174,14 @@ int daemon_run::run() {
     here.spawn(log_tasks_on_signal(&here));
     // The loop pins this thread only once it runs.
     here.run(net::when_any(net::until_signal(), host_node(here, net::cpu_set::of_this_thread())));
+}
+
+int daemon_run::finish(int usual) const {
     if (!stopped_) {
         announce(net::log_level::error, "writes_lost", stopped_.reason);
         return 3;
     }
-    return 0;
+    return usual;
 }
 
 net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
@@ -250,12 +254,12 @@ int run_daemon(int argc, char** argv, daemon_options options, const std::functio
     try {
         if (program.parse(argc, argv)) {
             status_of_failure = 1;
-            return program.run();
+            program.run();
         }
-        return 0;
+        return program.finish(0);
     } catch (const std::exception& e) {
         program.announce(net::log_level::error, "failed", e.what());
-        return status_of_failure;
+        return program.finish(status_of_failure);
     }
 }
 

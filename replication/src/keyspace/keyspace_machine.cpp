@@ -255,7 +255,7 @@ void keyspace_machine::abandon_own_requests() noexcept {
 
 void keyspace_machine::attach_disk() {
     if (shard_log* const log = shared().node.log) {
-        log->add_keyspace(id(), {options().name, options().shards, options().factor > 1});
+        log->add_keyspace(id(), {options().name, options().shards, options().factor > 1, options().is_cache});
     } else if (shared().node.loop != nullptr && options().factor == 1 && !options().is_cache) {
         throw_error(
             errc::invalid_options,

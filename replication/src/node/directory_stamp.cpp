@@ -14,6 +14,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -86,6 +87,17 @@ void directory_stamp::expect_permission() const {
         co_return;
     }
     if (!is_copy_) {
+        // The stamp is older than all data, and each process saves a row with this field.
+        const auto has_run = [](const auto& each) {
+            return each.second.first_incarnation != 0;
+        };
+        if (stamped_cluster_.empty() && std::ranges::any_of(members->rows(), has_run)) {
+            loop_.log(net::log_level::warning, node_component, "stamp_missing",
+                      directory_ +
+                          "/stamp is missing or cannot be read, so this directory counts as an original. "
+                          "If it is a copy, its original must never run again",
+                      {{"directory", directory_}});
+        }
         co_await write();
         co_return;
     }

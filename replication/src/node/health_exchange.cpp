@@ -488,15 +488,17 @@ private:
     if (reports.contains(self)) {
         return judge_health(self, reports);
     }
+    // Any later, the node may have taken writes, or have a vote, even if it is still loading.
+    const bool is_unread = node_access::impl(asked).data().objects().is_unread();
     const std::string text =
         fmt::format("node {} cannot ask the members: it is {}", self,
-                    asked.is_loading() ? "starting, and still reads its disk" : "stopping, or overloaded");
+                    is_unread ? "starting, and still reads its disk" : "stopping, or overloaded");
     return {.cluster = asked.admin().options().cluster,
             .asked = self,
             .level = health_level::down,
             .summary = text,
             .problems = {{health_level::down, health_area::members, self, text}},
-            .members = {{.id = self, .stop_obstacle = asked.is_loading() ? std::string() : text}}};
+            .members = {{.id = self, .stop_obstacle = is_unread ? std::string() : text}}};
 }
 
 [[nodiscard]] net::task<cluster_health> survey_and_judge(node& asked, net::nanoseconds timeout) {

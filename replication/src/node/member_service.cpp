@@ -41,11 +41,18 @@ constexpr const char* no_member_list =
     co_return codec::raft_member_list();
 }
 
-[[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list, bool replaces) {
-    if (replaces) {
-        // If the directory was deleted or unmounted, the path leads elsewhere, and nothing must be created there.
-        const net::file former = co_await net::file::open(path);
+/// Throws unless the directory has this net::file::origin(). Sets `*origin` if it is still 0.
+[[gnu::cold]] [[nodiscard]] net::task<> expect_same_directory(std::string directory, std::uint64_t* origin) {
+    const net::file opened = co_await net::file::open(directory);
+    const std::uint64_t found = opened.origin();
+    if (*origin == 0) {
+        *origin = found;
+    } else if (found != 0 && found != *origin) {
+        throw_error(errc::not_durable, directory + " was replaced or unmounted: restart this node");
     }
+}
+
+[[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list) {
     const std::vector<std::byte> only = raft::make_record(list_record_kind, 0, list.payload());
     raft::record_writer file = co_await raft::record_writer::create(path + ".next");
     co_await file.add(only);
@@ -188,6 +195,9 @@ net::task<std::uint64_t> member_service::parts::restore() {
 net::task<> member_service::parts::save_lists(std::uint64_t saved) {
     // A node uses other members only once they are on disk. After a restart, it must not return to a list without a
     // newcomer that it has fed.
+    std::uint64_t origin = 0;
+    // A failure is repeated, and logged, with the first list.
+    std::string failure = co_await failure_of(expect_same_directory(options.directory, &origin));
     for (;;) {
         co_await saving_due_.wait();
         saving_due_.reset();
@@ -195,8 +205,11 @@ net::task<> member_service::parts::save_lists(std::uint64_t saved) {
             continue;
         }
         const codec::raft_member_list list = exchange.latest();
-        const std::string failure =
-            co_await failure_of(write_list_file(path(), codec::encode(list), saved != 0));
+        // If the path now leads to another directory, nothing must be created there.
+        failure = co_await failure_of(expect_same_directory(options.directory, &origin));
+        if (failure.empty()) {
+            failure = co_await failure_of(write_list_file(path(), codec::encode(list)));
+        }
         if (failure.empty()) {
             saved = list.number;
             if (saved > exchange.current().number) {

@@ -327,6 +327,8 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     co_await self->stop_requested_.wait();
     self->restore_.stop();
     self->shard_.begin_stop();
+    // Asked now, since the links of peers that stop, too, are about to close.
+    const bool has_disks = self->log_ || self->shard_.has_peer_with_disk();
     if (self->while_stopping_) {
         children.spawn(self->while_stopping_());
     }
@@ -352,7 +354,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     }
     // A cluster without disks that stops as a whole gives its data up on purpose.
     const bool is_given_up =
-        !self->log_ && self->shard_.life().find_handover()->is_everybody_stopping(self->expected_peers());
+        !has_disks && self->shard_.life().find_handover()->is_everybody_stopping(self->expected_peers());
     if (!has_left && !self->is_banned_ && !is_given_up) {
         self->has_lost_writes_ = self->shard_.loses_writes();
         self->for_each_copy([self](shard& copy) { self->has_lost_writes_ |= copy.loses_writes(); });

@@ -26,8 +26,8 @@ namespace {
     raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
                                     options.bootstrap_delay};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
+    settings.parent = options.directory;
     if (settings.directory.empty() && !options.directory.empty()) {
-        settings.parent = options.directory;
         settings.directory = options.directory + "/raft";
     }
     return settings;

@@ -368,6 +368,12 @@ void shard::begin_stop() {
     const bool has_leftovers = !disk_ && !delta_.rejoin().try_publish_leftovers(loop_.now());
     delta_.request_acks();
     life_.stop(loop_.now(), has_leftovers);
+    if (!disk_ && !has_leftovers) {
+        // A peer that stops, too, may close its link before the handover ends.
+        is_handed_over_ = std::ranges::any_of(progress().links(), [this](const auto& each) {
+            return durable_.is_durable_at(each.second.peer, delta_.joined());
+        });
+    }
     has_loaded_.set();
     work_.set();
     log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
@@ -382,8 +388,22 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
-    is_handed_over_ = life_.find_handover()->is_delivered() || !loses_writes();
+    // This node's own disk does not count yet: only its last sync shows whether the directory is still there.
+    const handover& stopping = *life_.find_handover();
+    const auto keeps_data = [this](const peer_link& link) {
+        return handover::can_take_over(progress(), link) ||
+               (!disk_ && durable_.is_durable_at(link.peer, delta_.joined()));
+    };
+    is_handed_over_ = is_handed_over_ || stopping.is_delivered() ||
+                      (!stopping.has_leftovers() &&
+                       handover::undelivered(progress(), delta_.joined(), {}, keeps_data) == 0);
     is_over_.set();
+}
+
+[[gnu::cold]] bool shard::has_peer_with_disk() const {
+    return std::ranges::any_of(progress().links(), [this](const auto& each) {
+        return durable_.is_durable_at(each.second.peer, {});
+    });
 }
 
 batch_vector shard::writes_so_far() {

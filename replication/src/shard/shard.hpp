@@ -184,6 +184,8 @@ public:
                                   const std::function<bool(node_id)>& stays) const;
     /// True if the shard has begun to stop, and would_lose() data that its handover has not delivered.
     [[nodiscard]] bool loses_writes() const;
+    /// True if a linked peer keeps its copy on a disk.
+    [[nodiscard]] bool has_peer_with_disk() const;
 
     /// The loss of a cache is no loss of writes.
     void set_cache(bool is_cache) noexcept { is_cache_ = is_cache; }
@@ -376,7 +378,7 @@ private:
     bool is_collecting_ = false;
     bool is_yield_requested_ = false;
     bool is_cache_ = false;
-    /// True if the handover has ended without a loss. Its links may close before the process ends.
+    /// True if peers are known to keep all data of this stopping shard. Their links may close before the process ends.
     bool is_handed_over_ = false;
     /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
     /// refuse_writes().

@@ -217,6 +217,7 @@ net::nanoseconds journal::unsynced_age() const noexcept {
 }
 
 [[gnu::cold]] net::task<> journal::finish() {
+    co_await check_names();
     co_await until_durable(last());
     if (length_.durable > 0) {
         co_await write_length(2);
@@ -246,26 +247,32 @@ net::task<> journal::run_both(net::scope& children, journal* self) {
 }
 
 [[gnu::cold]] net::task<> journal::watch_names() {
-    std::string reason;
-    while (reason.empty()) {
+    while (!is_lost_) {
         co_await net::sleep_for(between_name_checks);
-        const std::uint32_t generation = file_generation_;
-        try {
-            if (length_file_.exists()) {
-                co_await length_file_.open();
-            }
-            if (file_) {
-                co_await open_same_file(file_->file().path(), file_->file().origin());
-            }
-        } catch (const std::system_error& e) {
-            rethrow_if_canceled(e);
-            // Other errors say nothing about the name. A segment that the journal has left may have been deleted.
-            if ((e.code() == std::errc::no_such_file_or_directory ||
-                 e.code() == std::errc::not_a_directory) &&
-                generation == file_generation_) {
-                reason = e.what();
-            }
+        co_await check_names();
+    }
+}
+
+[[gnu::cold]] net::task<> journal::check_names() {
+    std::string reason;
+    const std::uint32_t generation = file_generation_;
+    try {
+        if (length_file_.exists()) {
+            co_await length_file_.open();
         }
+        if (file_) {
+            co_await open_same_file(file_->file().path(), file_->file().origin());
+        }
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        // Other errors say nothing about the name. A segment that the journal has left may have been deleted.
+        if ((e.code() == std::errc::no_such_file_or_directory || e.code() == std::errc::not_a_directory) &&
+            generation == file_generation_) {
+            reason = e.what();
+        }
+    }
+    if (reason.empty() || is_lost_) {
+        co_return;
     }
     loop_.log(
         net::log_level::error, journal_component, "directory_lost",

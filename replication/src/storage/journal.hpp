@@ -111,8 +111,8 @@ public:
     /// is lost.
     [[nodiscard]] net::task<> until_durable(std::uint64_t number);
 
-    /// Makes all records durable, and then records the length. Call it before the process exits. Throws like
-    /// until_durable(), and the errors of net::file.
+    /// Checks the names, makes all records durable, and records the length. Call it before the process exits. Throws
+    /// like until_durable(), and the errors of net::file.
     [[nodiscard]] net::task<> finish();
 
     /// Sets journal_length::has_start_file. Call it once that file is durable.
@@ -199,6 +199,8 @@ private:
     [[nodiscard]] net::task<> write_length(unsigned copies);
     /// Returns once the journal is lost.
     [[nodiscard]] net::task<> watch_names();
+    /// Makes the journal lost if its files no longer have their names.
+    [[nodiscard]] net::task<> check_names();
     void drop_queue();
     /// Interrupts the journal if the backlog has no room for a record of `bytes` bytes.
     void limit_backlog(std::size_t bytes);

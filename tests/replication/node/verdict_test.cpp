@@ -4,19 +4,26 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/daemon.hpp>
 #include <phoenix/replication/health.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
+#include "../../net/temporary_folder.hpp"
 #include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <array>
 #include <csignal>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <vector>
+
+#include <sys/wait.h>
+#include <unistd.h>
 
 namespace phoenix::replication::verdicts_of_nodes {
 
@@ -28,6 +35,11 @@ using text_set = crdt::or_set<std::string>;
 
 net::task<> run_until_signal(node& self) {
     co_await net::when_any(net::until_signal(), self.run());
+}
+
+net::task<> run_late(node& self) {
+    co_await net::sleep_for(1min);
+    co_await self.run();
 }
 
 /// Three nodes. Those with disks have `groups` maps.
@@ -126,6 +138,28 @@ net::task<> add_steadily(node* writer) {
         writer->open<text_set>(std::to_string(number)).update([](auto set) { set.add("tea"); });
         co_await net::sleep_for(5ms);
     }
+}
+
+net::task<> write_and_delete_directory(node& self) {
+    raft::kv map = self.open_kv("map");
+    co_await self.caught_up();
+    co_await self.admin().bootstrap();
+    const auto written = co_await map.put("lock", "1");
+    written.throw_if_failed();
+    self.open<text_set>("menu").update([](auto set) { set.add("tea"); });
+    co_await or_throw(self.until_durable());
+    std::filesystem::remove_all(self.admin().options().directory);
+}
+
+/// Adds a node that records its stop_result().
+test_node& add_stopping(testing::test_cluster& to, const std::string& directory, result<>* stopped) {
+    test_node& added = to.add();
+    added.options.directory = directory;
+    added.serve = &run_until_signal;
+    added.on_end = [&added, stopped] {
+        *stopped = stop_result(*added);
+    };
+    return added;
 }
 
 } // namespace
@@ -271,6 +305,85 @@ BOOST_AUTO_TEST_CASE(nodes_without_disks_lose_nothing_by_stopping_together_but_t
             BOOST_TEST(here.stop(2).is_ok());
             BOOST_TEST(!here.stop(3).is_ok());
         }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_stop_notices_a_directory_that_was_deleted_just_before) {
+    for (const bool is_deleted : {false, true}) {
+        result<> stopped;
+        testing::test_cluster here;
+        test_node& lone = add_stopping(here, "/data", &stopped);
+        here.settle();
+        lone->open<text_set>("menu").update([](auto set) { set.add("tea"); });
+        BOOST_REQUIRE(here.await(1, lone->until_durable()).is_ok());
+        if (is_deleted) {
+            here.world.damage_file(lone.machine(), {"/data"});
+        }
+        here.world.signal(lone.machine(), SIGTERM);
+        here.await([&] { return !lone.is_running(); });
+        BOOST_TEST(stopped.is_ok() == !is_deleted);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_daemon_that_ends_because_its_directory_is_gone_has_lost_writes) {
+    const net::testing::temporary_folder folder;
+    const pid_t child = ::fork();
+    if (child == 0) {
+        ::alarm(60);
+        daemon_options options{.name = "lone"};
+        options.node = testing::test_cluster::options(1);
+        options.node.listen = {};
+        options.node.tuning.loading.links_max = 0s;
+        options.loop.log.level = net::log_level::off;
+        options.node.directory = folder / "data";
+        options.make_node = [](net::loop& owner, const node_options& given) {
+            type_registry types;
+            types.add<text_set>("set");
+            return std::make_unique<node>(owner, std::move(types), given);
+        };
+        std::array<char*, 1> arguments{options.name.data()};
+        ::_exit(run_daemon(1, arguments.data(), options, &write_and_delete_directory));
+    }
+    int status = 0;
+    BOOST_REQUIRE(::waitpid(child, &status, 0) == child);
+    BOOST_TEST(WIFEXITED(status));
+    BOOST_TEST(WEXITSTATUS(status) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_a_disk_gives_nothing_up_by_stopping_together_with_one_that_has_a_disk) {
+    for (const bool is_delivered : {false, true}) {
+        result<> stopped;
+        result<> ignored;
+        testing::test_cluster here(1, {.bytes_per_second = 100'000, .disk = {}, .faults = {}});
+        test_node& keeper = add_stopping(here, "/data", &ignored);
+        test_node& writer = add_stopping(here, "", &stopped);
+        here.settle();
+        for (int index = 0; index < 100; ++index) {
+            const std::string text = noise(writer.machine().here(), 3'000);
+            writer->open<text_set>(std::to_string(index)).update([&text](auto set) { set.add(text); });
+        }
+        here.world.run_for(is_delivered ? 20s : 0s);
+        here.world.signal(keeper.machine(), SIGTERM);
+        here.world.signal(writer.machine(), SIGTERM);
+        here.await([&] { return !keeper.is_running() && !writer.is_running(); });
+        BOOST_TEST(stopped.is_ok() == is_delivered);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_misses_its_own_report_may_stop_only_if_it_has_not_read_its_directory) {
+    for (const bool has_disk : {false, true}) {
+        testing::test_cluster here;
+        test_node& silent = here.add();
+        silent.options.directory = has_disk ? "/data" : "";
+        silent.serve = &run_late;
+        here.world.run_for(100ms);
+        if (!has_disk) {
+            silent->open<text_set>("menu").update([](auto set) { set.add("tea"); });
+        }
+        BOOST_REQUIRE(silent->is_loading());
+        const result<> allowed = here.await(1, request_stop(*silent, 1s));
+        BOOST_TEST(allowed.is_ok() == has_disk);
+        BOOST_TEST((has_disk || has_text(allowed.reason, "cannot ask the members")));
     }
 }
 

@@ -22,6 +22,7 @@
 #include "raft/group/survey.hpp"
 #include "raft/log/disk_id.hpp"
 #include "raft/raft_component.hpp"
+#include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
 
 #include <fmt/format.h>
@@ -70,6 +71,11 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
     return here.random() | 1;
 }
 
+[[gnu::cold]] [[nodiscard]] net::task<> create_mark(std::string folder, std::string path) {
+    const net::file mark = co_await net::file::open(std::move(path), write_or_create);
+    co_await net::sync_directory(std::move(folder));
+}
+
 /// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
 /// or if `doubt` (a reason to distrust the data) is not empty. The old files then get the prefix `aside`.
 [[gnu::cold]] [[nodiscard]] net::task<directory_content>
@@ -87,10 +93,22 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
         }
         doubt = e.what();
     }
+    // Only a mark outside the folder can tell an emptied one from a new one.
+    const std::string& parent = with->options.parent;
+    const std::string use_mark = parent + "/raft.used";
+    bool was_used = false;
+    if (!parent.empty()) {
+        was_used = co_await exists(use_mark);
+    }
     // The length is older than the id. Otherwise, a directory that has lost all other files would pass as an unused one.
     const journal_length no_records;
     if (doubt.empty() && !content.journal.length && disk) {
         doubt = length_path(folder) + " is missing or cannot be read";
+    } else if (doubt.empty() && !content.journal.length && was_used) {
+        // Like the files that are set aside, this one keeps a majority of such members from creating their groups anew.
+        const std::string trace = fmt::format("{}/{}missing", folder, damaged_prefix);
+        co_await create_mark(folder, trace);
+        doubt = fmt::format("{} is missing or empty, although {} shows that it was in use", folder, use_mark);
     } else if (doubt.empty() && !content.journal.length) {
         co_await replace_length(folder, no_records);
         content.journal.length = no_records;
@@ -117,6 +135,9 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
         co_await set_aside(folder, aside, *disk % 1'000'000);
         co_await replace_length(folder, no_records);
         content = co_await read_directory(folder);
+    }
+    if (!parent.empty() && !was_used) {
+        co_await create_mark(parent, use_mark);
     }
     const bool has_copy = co_await has_contradicted_files(folder);
     with->was_contradicted = has_copy;
@@ -263,7 +284,7 @@ net::task<> raft_service::run_groups() {
         // The node first checks that this release can read its directory and its backup. Otherwise, no file may change.
         co_await context_->cluster.until_tick();
     }
-    if (!options().parent.empty()) {
+    if (!options().parent.empty() && options().directory == options().parent + "/raft") {
         co_await create_subfolder(options().parent, options().directory);
     }
     std::optional<net::file> lock;

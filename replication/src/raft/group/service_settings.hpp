@@ -17,7 +17,7 @@ struct service_settings : service_options {
     net::nanoseconds bootstrap_delay = {};
     /// False if the limits of the cluster do not allow frames of the default size, which Raft needs.
     bool has_full_frames = true;
-    /// If not empty, the service creates `directory` in this directory.
+    /// The node's directory, if it has one. The service creates `directory` if that is its subfolder `raft`.
     std::string parent = {};
 
     [[nodiscard]] bool is_initial_member(node_id node) const noexcept {

@@ -9,6 +9,7 @@
 //   promise-GROUP    the first configuration of a group, as this node has promised it to the other initial members
 //   discarded-GROUP  exists while the data of a group is being removed
 //   damaged-*, contradicted-*      the files of earlier members, kept for the operator (set_aside())
+//   damaged-missing  empty; stands for the files of a directory that was found empty after it had been in use
 #pragma once
 
 #include <phoenix/net/task.hpp>

@@ -260,6 +260,9 @@ private:
     }
     directory_report found;
     found.is_marked = co_await exists(damage_mark(directory));
+    if (!found.is_marked) {
+        found.is_marked = co_await exists(shard_damage_mark(directory));
+    }
     const std::uint64_t from = stored.first_record;
     const auto route = [&](record each) {
         visit(each);
@@ -385,8 +388,12 @@ net::task<directory_report> repair_directory(std::string directory) {
         stored.next_copy = stored.unused_copy();
         co_await write_manifest(directory, stored.encode());
     }
-    if (found.is_marked) {
-        co_await net::remove_file(damage_mark(directory));
+    const std::vector<std::string> marks{damage_mark(directory), shard_damage_mark(directory)};
+    for (const std::string& mark : marks) {
+        const bool has_mark = co_await exists(mark);
+        if (has_mark) {
+            co_await net::remove_file(mark);
+        }
     }
     co_return found;
 }

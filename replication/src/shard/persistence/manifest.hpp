@@ -61,6 +61,11 @@ struct copy_tag {
 /// Returns the path of a copy's snapshot with this id. All snapshots of a placed copy have the same path.
 [[nodiscard]] std::string snapshot_path(const std::string& directory, const copy_tag& tag, std::uint64_t id);
 
+/// Returns the path of the file that replaces damage_mark() once only copies of unopened keyspaces are damaged.
+[[nodiscard]] inline std::string shard_damage_mark(const std::string& directory) {
+    return damage_mark(directory) + ".shards";
+}
+
 /// The last record of a dropped copy, without a payload. It matters only if the manifest is lost.
 inline constexpr auto dropped_record = record_kind{9};
 

@@ -150,8 +150,8 @@ bool persistence::is_healed() const {
     return is_filled_ && delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const peer_link& peer = each.second.peer;
-               // Damage to a shared journal also casts doubt on the shards that were never written to.
-               const bool may_be_empty = log_.has_keyspaces() && peer.phase == codec::node_phase::open;
+               // Damage also casts doubt on a shard that was never written to.
+               const bool may_be_empty = peer.phase == codec::node_phase::open;
                return peer.has_acked && (!peer.has.empty() || may_be_empty) && peer.has.leq(delta_.joined());
            });
 }

@@ -63,6 +63,13 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
             copy.found.is_damaged = copy.has_peers;
         }
     }
+    found_.has_shard_mark = co_await exists(shard_damage_mark(directory_));
+    for (auto& [number, copy] : copies_) {
+        // A damaged copy is saved as unfilled until it has loaded again.
+        if (found_.has_shard_mark && number != 0 && copy.has_peers && !copy.found.is_filled) {
+            copy.found.is_damaged = true;
+        }
+    }
     if (!found_.damage.empty()) {
         // The journal is about to reuse the damaged segments. Without the mark, the next process would find no damage,
         // and take the incomplete data for a complete copy.
@@ -71,6 +78,7 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     found_.first_record = stored_.first_record;
     found_.next_copy = stored_.unused_copy();
     found_.leftovers = std::move(stored_.leftovers);
+    found_.has_lost_manifest = stored_.is_lost;
     found_.has_manifest = stored_.has_file || stored_.is_lost;
     co_return std::move(found_);
 }
@@ -247,7 +255,11 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
 [[gnu::cold]] void recovery::report_damage(restored_copy* copy, const std::string& what) {
     const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
     // The damage may have removed all traces of a copy.
-    const bool may_hide_last_copy = copy == nullptr && !stored_.unreplicated.empty();
+    // The manifest may be lost, too, so the program's own keyspaces also count.
+    const bool may_hide_last_copy =
+        copy == nullptr &&
+        (!stored_.unreplicated.empty() ||
+         std::ranges::any_of(spaces_, [](const auto& each) { return each.second.has_last_copies(); }));
     for (auto& [number, each] : copies_) {
         if (copy != nullptr && copy != &each) {
             continue;

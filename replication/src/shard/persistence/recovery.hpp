@@ -75,6 +75,9 @@ struct recovered_data {
     std::uint64_t next_copy = 1;
     std::vector<std::string> leftovers;
     bool has_manifest = false;
+    bool has_lost_manifest = false;
+    /// True if the file shard_damage_mark() exists.
+    bool has_shard_mark = false;
     /// Names the damaged files; empty if there are none.
     std::string damage;
 };

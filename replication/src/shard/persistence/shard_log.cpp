@@ -67,6 +67,13 @@ journal_owner shard_log::owner() const noexcept {
 
 void shard_log::add_keyspace(std::uint64_t id, logged_keyspace space) {
     if (journal_) {
+        if (has_lost_manifest_ && space.has_last_copies()) {
+            throw_error(
+                errc::unreadable_data,
+                fmt::format("opening keyspace '{}': {}/manifest was lost, so shards with factor 1 may be "
+                            "missing. Restore a backup, or restart this node to continue without them",
+                            space.name, directory_));
+        }
         expect_layout(id, space);
         has_manifest_ = is_manifest_due_ = true;
         work_.set();
@@ -129,6 +136,8 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     next_copy_ = found.next_copy;
     has_manifest_ = is_manifest_due_ = found.has_manifest || has_keyspaces();
     damage_ = std::move(found.damage);
+    has_lost_manifest_ = found.has_lost_manifest;
+    has_shard_mark_ = found.has_shard_mark;
     for (std::string& each : found.leftovers) {
         drops_.push_back({std::move(each), nullptr});
     }
@@ -436,12 +445,35 @@ net::task<> shard_log::write_next() {
         co_await checkpoint();
         has_failed_ = false;
     }
-    if (!damage_.empty() &&
-        std::ranges::none_of(shards_, [](const auto& each) { return each.second->is_damaged(); })) {
-        co_await discard_file(damage_mark(directory_));
-        co_await net::sync_directory(directory_);
-        damage_.clear();
+    if (!damage_.empty() || has_shard_mark_) {
+        co_await update_marks();
     }
+}
+
+[[gnu::cold]] net::task<> shard_log::update_marks() {
+    // A copy cannot heal until the program opens its keyspace, which may never happen. Once its snapshot says that it is
+    // unfilled, it needs only a mark that leaves the rest of the node alone.
+    bool has_unopened = false;
+    for (const auto& [id, shard] : shards_) {
+        if (shard->is_damaged() &&
+            (!id.is_placed() || spaces_.at(id.keyspace).shards == id.shards || shard->needs_snapshot())) {
+            co_return;
+        }
+        has_unopened = has_unopened || shard->is_damaged();
+    }
+    if (has_unopened && damage_.empty()) {
+        co_return;
+    }
+    if (has_unopened) {
+        const net::file mark = co_await net::file::open(shard_damage_mark(directory_), write_or_create);
+        co_await net::sync_directory(directory_);
+    } else if (has_shard_mark_) {
+        co_await discard_file(shard_damage_mark(directory_));
+    }
+    has_shard_mark_ = has_unopened;
+    co_await discard_file(damage_mark(directory_));
+    co_await net::sync_directory(directory_);
+    damage_.clear();
 }
 
 [[gnu::cold]] net::task<> shard_log::carry_forward() {

@@ -52,6 +52,10 @@ struct logged_keyspace {
     std::uint32_t shards = 0;
     /// True if each shard has further replicas, which can replace damaged data.
     bool is_replicated = false;
+    bool is_cache = false;
+
+    /// True if the loss of a copy without a trace would be a loss of data.
+    [[nodiscard]] bool has_last_copies() const noexcept { return !is_replicated && !is_cache; }
 };
 
 /// Creates an empty copy of the placed shard with this id and name, into which the log then restores the data.
@@ -70,7 +74,8 @@ public:
     // --- For the node.
 
     /// Must be called when a keyspace is opened. Throws errc::invalid_options if it has objects with another number of
-    /// shards. If that is not known yet, recover() throws instead.
+    /// shards. Throws errc::unreadable_data if its last copies may have vanished with the manifest. If that is not known
+    /// yet, recover() throws instead.
     void add_keyspace(std::uint64_t id, logged_keyspace space);
 
     /// Lets recover() accept files that name another cluster.
@@ -182,6 +187,8 @@ private:
     [[nodiscard]] net::task<> write_files();
     /// Writes at most one snapshot, and releases the records and files that are no longer needed.
     [[nodiscard]] net::task<> write_next();
+    /// Removes the marks of damage that has been repaired.
+    [[nodiscard]] net::task<> update_marks();
     /// Moves the records of the placed shards that have missed a whole release to the end of the journal.
     [[nodiscard]] net::task<> carry_forward();
     /// Makes the drops so far durable, and releases the records that no shard pins.
@@ -236,6 +243,9 @@ private:
     std::optional<saved_clock> clock_seen_;
     bool had_room_ = true;
     bool was_slow_ = false;
+    bool has_lost_manifest_ = false;
+    /// True while the file shard_damage_mark() exists.
+    bool has_shard_mark_ = false;
     std::string damage_;
     bool is_writing_ = false;
     /// True if a file could not be written since the last complete release.

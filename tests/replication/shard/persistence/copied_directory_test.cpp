@@ -33,6 +33,7 @@ struct start_report {
     std::uint64_t starts = 0;
     std::uint64_t disk = 0;
     std::uint64_t group = 0;
+    bool has_missed_stamp = false;
 };
 
 net::task<> count_start(node* started, raft::group group, start_report* report) {
@@ -58,7 +59,12 @@ net::task<> count_start(node* started, raft::group group, start_report* report) 
 
 start_report start_on(const std::string& directory, const std::string& cluster,
                       copied_data on_copy = copied_data::refuse) {
-    net::loop here;
+    bool has_missed_stamp = false;
+    net::loop_options logging;
+    logging.log.sink = [&has_missed_stamp](const net::log_record& each) {
+        has_missed_stamp = has_missed_stamp || each.message.find("/stamp is missing") != std::string::npos;
+    };
+    net::loop here(logging);
     node_options options;
     options.id = 1;
     options.cluster = cluster;
@@ -71,6 +77,7 @@ start_report start_on(const std::string& directory, const std::string& cluster,
     const raft::group group = started.open_group("map", std::make_shared<raft::kv_machine>());
     start_report report;
     here.run(net::when_any(started.run(), count_start(&started, group, &report)));
+    report.has_missed_stamp = has_missed_stamp;
     return report;
 }
 
@@ -126,6 +133,13 @@ BOOST_FIXTURE_TEST_CASE(the_option_has_no_effect_on_an_original, original_and_co
     const std::string renamed = folder / "renamed";
     std::filesystem::rename(original, renamed);
     BOOST_TEST(start_on(renamed, "lab").disk == first.disk);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_missing_stamp_beside_data_is_logged_once, original_and_copy) {
+    BOOST_TEST(!first.has_missed_stamp);
+    std::filesystem::remove(original + "/stamp");
+    BOOST_TEST(start_on(original, "lab").has_missed_stamp);
+    BOOST_TEST(!start_on(original, "lab").has_missed_stamp);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -6,7 +6,9 @@
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/health.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
@@ -208,6 +210,15 @@ public:
         }
     }
 
+    /// Deletes all files whose paths begin like this.
+    void delete_files(node_id id, const std::string& prefix) {
+        for (const net::sim::stored_file& each : world.list_files(machine(id))) {
+            if (each.path.starts_with(prefix)) {
+                damage(id, {{each.path}});
+            }
+        }
+    }
+
     /// Returns the first file whose path begins like this.
     [[nodiscard]] net::sim::stored_file file(node_id id, const std::string& prefix) {
         for (const net::sim::stored_file& each : world.list_files(machine(id))) {
@@ -353,11 +364,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_all_damaged_stay_closed_and_name_the_file) {
         lab.write_rounds(40);
         for (const node_id id : {1, 2}) {
             lab.stop(id);
-            for (const net::sim::stored_file& each : lab.world.list_files(lab.machine(id))) {
-                if (each.path.starts_with(prefix)) {
-                    lab.damage(id, {{each.path}});
-                }
-            }
+            lab.delete_files(id, prefix);
         }
         lab.start_machines();
         lab.world.run_for(30s);
@@ -388,6 +395,131 @@ BOOST_AUTO_TEST_CASE(a_lone_node_loses_nothing_or_refuses_to_serve_and_names_the
             }
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(voters_that_have_all_lost_their_raft_folders_do_not_begin_anew_until_told_to) {
+    for (const std::uint32_t count : {1U, 3U}) {
+        damage_lab lab(1, count);
+        lab.settle();
+        lab.write_rounds(3);
+        for (node_id id = 1; id <= count; ++id) {
+            lab.stop(id);
+            count == 1 ? lab.damage(id, {{"/data/raft"}}) : lab.delete_files(id, "/data/raft/");
+        }
+        for (int starts = 0; starts < 2; ++starts) {
+            lab.start_machines();
+            lab.world.run_for(10s);
+            BOOST_TEST(!lab.await(1, lab.store(1).read(state_kind::consensus, "0")).has_value());
+            BOOST_TEST((lab.await(1, check_health(*lab[1])).level == health_level::down));
+            lab.shut_down();
+        }
+        BOOST_TEST(lab[1].has_said("/data/raft is missing or empty"));
+        for (node_id id = 1; id <= count; ++id) {
+            lab.delete_files(id, "/data/raft/damaged-");
+        }
+        lab.start_machines();
+        lab.world.run_for(10s);
+        BOOST_TEST(lab.await(1, lab.store(1).write(state_kind::consensus, "0", 1)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_last_copy_does_not_vanish_with_the_manifest_and_the_journal) {
+    for (const bool is_cache : {false, true}) {
+        for (const bool opens_late : {false, true}) {
+            damage_lab lab(1, 3);
+            const keyspace_options lone{.name = "lone", .shards = 8, .factor = 1, .is_cache = is_cache};
+            for (test_node& each : lab.nodes()) {
+                each.options.tuning.durability = {};
+                each.on_start = [&lone](node& running) {
+                    static_cast<void>(running.open_keyspace(lone));
+                };
+            }
+            lab.settle();
+            lab.world.run_for(2s);
+            lab.stop(2);
+            lab.delete_files(2, "/data/manifest");
+            lab.delete_files(2, "/data/segment-");
+            std::string failure;
+            lab[2].on_failure = [&failure](const std::exception& e) {
+                failure = e.what();
+            };
+            if (opens_late) {
+                lab[2].on_start = nullptr;
+            }
+            lab.start(2);
+            lab.world.run_for(5s);
+            try {
+                if (opens_late) {
+                    static_cast<void>(lab[2]->open_keyspace(lone));
+                }
+            } catch (const std::system_error& e) {
+                failure = e.what();
+            }
+            BOOST_TEST((failure.find("manifest") != std::string::npos) == !is_cache, failure);
+            lab.shut_down();
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(damage_heals_in_a_cluster_that_has_no_objects) {
+    damage_lab lab(1, 3);
+    for (test_node& each : lab.nodes()) {
+        each.on_start = [](node& running) {
+            static_cast<void>(running.open_kv("map"));
+        };
+    }
+    lab.settle();
+    lab.stop(2);
+    lab.damage(2, {{"/data/length"}});
+    lab.start(2);
+    lab.world.run_for(10s);
+    BOOST_TEST(has_reported_damage(lab[2]));
+    BOOST_TEST(!lab[2]->status().durability->is_damaged);
+}
+
+BOOST_AUTO_TEST_CASE(damage_to_a_keyspace_that_is_not_open_waits_for_it_and_holds_nothing_else_up) {
+    damage_lab lab(1, 3);
+    lab.settle();
+    lab.write_rounds(3);
+    lab.stop(2);
+    lab.damage(2, {{"/data/length"}});
+    const auto open_all = std::exchange(lab[2].on_start, nullptr);
+    lab.start(2);
+    lab.world.run_for(10s);
+    BOOST_TEST(has_reported_damage(lab[2]));
+    BOOST_TEST(!lab[2]->status().durability->is_damaged);
+    lab.stop(3);
+    lab.stop(2);
+    lab.start(2);
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.is_open(2));
+    const auto has_mark = [&lab] {
+        return std::ranges::count(lab.world.list_files(lab.machine(2)), "/data/damaged.shards",
+                                  &net::sim::stored_file::path) == 1;
+    };
+    BOOST_TEST(has_mark());
+
+    lab.stop(2);
+    lab[2].on_start = open_all;
+    lab.start_machines();
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.judge(2));
+    BOOST_TEST(!has_mark());
+}
+
+BOOST_AUTO_TEST_CASE(a_node_follows_the_members_after_only_its_list_was_deleted) {
+    damage_lab lab(2, 3);
+    lab.settle();
+    lab.world.run_for(5s);
+    lab.damage(2, {{"/data/members"}});
+    test_node& added = lab.add_dialling({1});
+    added.options.raft_members = {.address = added.address()};
+    added.on_start = [](node& running) {
+        static_cast<void>(running.open_keyspace({.name = "lab", .shards = 2, .factor = 3}));
+    };
+    lab.world.run_for(20s);
+    BOOST_TEST(lab[1]->admin().members()->status().members.size() == 4U);
+    BOOST_TEST(lab[2]->admin().members()->status().members.size() == 4U);
 }
 
 BOOST_AUTO_TEST_CASE(a_thousand_losses_of_power_raise_no_alarm) {
