@@ -135,7 +135,8 @@ struct cluster_health {
 
 /// Call this once node::run() has ended after a stop. The result is `unconfirmed`, with errc::not_durable, if the node had
 /// writes that are neither on its disk, nor known to be at a peer that goes on. Data that is meant to vanish does not
-/// count: that of caches, of a cluster of one node without a disk, and of nodes without disks that all stop together.
+/// count: that of caches, of a cluster of one node without a disk, and of a cluster without disks that stops as a
+/// whole.
 [[nodiscard]] result<> stop_result(node& stopped);
 
 /// Each of these returns the enumerator's name.

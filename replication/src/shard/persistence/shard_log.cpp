@@ -451,8 +451,8 @@ net::task<> shard_log::write_next() {
 }
 
 [[gnu::cold]] net::task<> shard_log::update_marks() {
-    // A copy cannot heal until the program opens its keyspace, which may never happen. Once its snapshot says that it is
-    // unfilled, it needs only a mark that leaves the rest of the node alone.
+    // A copy cannot heal until the program opens its keyspace, which may never happen. Once its snapshot says that it
+    // is unfilled, it needs only a mark that leaves the rest of the node alone.
     bool has_unopened = false;
     for (const auto& [id, shard] : shards_) {
         if (shard->is_damaged() &&

@@ -74,8 +74,8 @@ public:
     // --- For the node.
 
     /// Must be called when a keyspace is opened. Throws errc::invalid_options if it has objects with another number of
-    /// shards. Throws errc::unreadable_data if its last copies may have vanished with the manifest. If that is not known
-    /// yet, recover() throws instead.
+    /// shards. Throws errc::unreadable_data if its last copies may have vanished with the manifest. If that is not
+    /// known yet, recover() throws instead.
     void add_keyspace(std::uint64_t id, logged_keyspace space);
 
     /// Lets recover() accept files that name another cluster.
