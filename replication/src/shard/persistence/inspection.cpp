@@ -240,6 +240,18 @@ private:
     }
 }
 
+/// Returns the paths of damage_mark() and of each keyspace_damage_mark(), as far as these exist.
+[[nodiscard]] net::task<std::vector<std::string>> find_damage_marks(std::string directory) {
+    std::vector<std::string> paths = co_await net::list_directory(directory);
+    for (std::string& each : paths) {
+        each.insert(0, directory + "/");
+    }
+    const std::string mark = damage_mark(directory);
+    std::erase_if(paths,
+                  [&mark](const std::string& each) { return each != mark && !each.starts_with(mark + "."); });
+    co_return paths;
+}
+
 /// Returns numbers that change whenever a node replaces a snapshot, drops a copy or releases records.
 [[nodiscard]] std::vector<std::uint64_t> revision_of(const manifest& stored) {
     std::vector<std::uint64_t> numbers{stored.first_record, stored.next_copy};
@@ -259,10 +271,8 @@ private:
                     directory + " holds a Raft log: expected the node's data directory, usually its parent");
     }
     directory_report found;
-    found.is_marked = co_await exists(damage_mark(directory));
-    if (!found.is_marked) {
-        found.is_marked = co_await exists(shard_damage_mark(directory));
-    }
+    const std::vector<std::string> marks = co_await find_damage_marks(directory);
+    found.is_marked = !marks.empty();
     const std::uint64_t from = stored.first_record;
     const auto route = [&](record each) {
         visit(each);
@@ -388,12 +398,9 @@ net::task<directory_report> repair_directory(std::string directory) {
         stored.next_copy = stored.unused_copy();
         co_await write_manifest(directory, stored.encode());
     }
-    const std::vector<std::string> marks{damage_mark(directory), shard_damage_mark(directory)};
+    const std::vector<std::string> marks = co_await find_damage_marks(directory);
     for (const std::string& mark : marks) {
-        const bool has_mark = co_await exists(mark);
-        if (has_mark) {
-            co_await net::remove_file(mark);
-        }
+        co_await net::remove_file(mark);
     }
     co_return found;
 }

@@ -61,9 +61,9 @@ struct copy_tag {
 /// Returns the path of a copy's snapshot with this id. All snapshots of a placed copy have the same path.
 [[nodiscard]] std::string snapshot_path(const std::string& directory, const copy_tag& tag, std::uint64_t id);
 
-/// Returns the path of the file that replaces damage_mark() once only copies of unopened keyspaces are damaged.
-[[nodiscard]] inline std::string shard_damage_mark(const std::string& directory) {
-    return damage_mark(directory) + ".shards";
+/// Returns the path of the file that marks all copies of a keyspace as damaged, in place of damage_mark().
+[[nodiscard]] inline std::string keyspace_damage_mark(const std::string& directory, std::uint64_t keyspace) {
+    return damage_mark(directory) + "." + std::to_string(keyspace);
 }
 
 /// The last record of a dropped copy, without a payload. It matters only if the manifest is lost.

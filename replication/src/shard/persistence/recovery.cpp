@@ -63,11 +63,16 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
             copy.found.is_damaged = copy.has_peers;
         }
     }
-    found_.has_shard_mark = co_await exists(shard_damage_mark(directory_));
-    for (auto& [number, copy] : copies_) {
-        // A damaged copy is saved as unfilled until it has loaded again.
-        if (found_.has_shard_mark && number != 0 && copy.has_peers && !copy.found.is_filled) {
-            copy.found.is_damaged = true;
+    // The program may open a keyspace meanwhile, which invalidates no iterator.
+    for (const auto& each : spaces_) {
+        const bool is_marked = co_await exists(keyspace_damage_mark(directory_, each.first));
+        if (is_marked) {
+            found_.marked_spaces.insert(each.first);
+        }
+    }
+    for (auto& [id, shard] : found_.shards) {
+        if (id.is_placed() && found_.marked_spaces.contains(id.keyspace)) {
+            shard.is_damaged = copies_.at(shard.copy).has_peers;
         }
     }
     if (!found_.damage.empty()) {

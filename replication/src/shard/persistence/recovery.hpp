@@ -25,6 +25,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -76,10 +77,10 @@ struct recovered_data {
     std::vector<std::string> leftovers;
     bool has_manifest = false;
     bool has_lost_manifest = false;
-    /// True if the file shard_damage_mark() exists.
-    bool has_shard_mark = false;
     /// Names the damaged files; empty if there are none.
     std::string damage;
+    /// The keyspaces that have a keyspace_damage_mark().
+    std::set<std::uint64_t> marked_spaces;
 };
 
 class recovery {

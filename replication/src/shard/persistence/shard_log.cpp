@@ -137,7 +137,7 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     has_manifest_ = is_manifest_due_ = found.has_manifest || has_keyspaces();
     damage_ = std::move(found.damage);
     has_lost_manifest_ = found.has_lost_manifest;
-    has_shard_mark_ = found.has_shard_mark;
+    marked_spaces_ = std::move(found.marked_spaces);
     for (std::string& each : found.leftovers) {
         drops_.push_back({std::move(each), nullptr});
     }
@@ -445,32 +445,38 @@ net::task<> shard_log::write_next() {
         co_await checkpoint();
         has_failed_ = false;
     }
-    if (!damage_.empty() || has_shard_mark_) {
+    if (!damage_.empty() || !marked_spaces_.empty()) {
         co_await update_marks();
     }
 }
 
 [[gnu::cold]] net::task<> shard_log::update_marks() {
-    // A copy cannot heal until the program opens its keyspace, which may never happen. Once its snapshot says that it
-    // is unfilled, it needs only a mark that leaves the rest of the node alone.
-    bool has_unopened = false;
+    // A copy cannot heal until the program opens its keyspace, which may never happen. So that keyspace gets a mark of
+    // its own, which leaves the rest of the node alone.
+    std::set<std::uint64_t> damaged;
     for (const auto& [id, shard] : shards_) {
-        if (shard->is_damaged() &&
-            (!id.is_placed() || spaces_.at(id.keyspace).shards == id.shards || shard->needs_snapshot())) {
+        if (!shard->is_damaged()) {
+            continue;
+        }
+        if (!id.is_placed() || spaces_.at(id.keyspace).shards == id.shards || shard->needs_snapshot()) {
             co_return;
         }
-        has_unopened = has_unopened || shard->is_damaged();
+        damaged.insert(id.keyspace);
     }
-    if (has_unopened && damage_.empty()) {
+    if (damage_.empty() && damaged == marked_spaces_) {
         co_return;
     }
-    if (has_unopened) {
-        const net::file mark = co_await net::file::open(shard_damage_mark(directory_), write_or_create);
+    for (const std::uint64_t space : damaged) {
+        const net::file mark =
+            co_await net::file::open(keyspace_damage_mark(directory_, space), write_or_create);
         co_await net::sync_directory(directory_);
-    } else if (has_shard_mark_) {
-        co_await discard_file(shard_damage_mark(directory_));
     }
-    has_shard_mark_ = has_unopened;
+    for (const std::uint64_t space : marked_spaces_) {
+        if (!damaged.contains(space)) {
+            co_await discard_file(keyspace_damage_mark(directory_, space));
+        }
+    }
+    marked_spaces_ = std::move(damaged);
     co_await discard_file(damage_mark(directory_));
     co_await net::sync_directory(directory_);
     damage_.clear();

@@ -34,6 +34,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -244,13 +245,13 @@ private:
     bool had_room_ = true;
     bool was_slow_ = false;
     bool has_lost_manifest_ = false;
-    /// True while the file shard_damage_mark() exists.
-    bool has_shard_mark_ = false;
     std::string damage_;
     bool is_writing_ = false;
     /// True if a file could not be written since the last complete release.
     bool has_failed_ = false;
     net::event work_;
+    /// The keyspaces that have a keyspace_damage_mark().
+    std::set<std::uint64_t> marked_spaces_;
 };
 
 } // namespace phoenix::replication

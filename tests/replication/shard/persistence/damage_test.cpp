@@ -494,8 +494,9 @@ BOOST_AUTO_TEST_CASE(damage_to_a_keyspace_that_is_not_open_waits_for_it_and_hold
     lab.world.run_for(10s);
     BOOST_TEST(lab.is_open(2));
     const auto has_mark = [&lab] {
-        return std::ranges::count(lab.world.list_files(lab.machine(2)), "/data/damaged.shards",
-                                  &net::sim::stored_file::path) == 1;
+        return std::ranges::any_of(
+            lab.world.list_files(lab.machine(2)),
+            [](const net::sim::stored_file& each) { return each.path.starts_with("/data/damaged."); });
     };
     BOOST_TEST(has_mark());
 
