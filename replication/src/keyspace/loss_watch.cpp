@@ -99,6 +99,9 @@ node_id loss_watch::find_whole_peer() const noexcept {
 
 node_id loss_watch::find_emptied_node(own_copy own) const {
     const service_state& shared = space_.shared;
+    if (shared.is_restoring) {
+        return 0; // a node that has crashed before its first sync looks emptied, but the backup has its shards
+    }
     std::vector<node_id> nodes;
     if (shared.node.members->number() == 0 && space_.was_on_disk) {
         nodes = first_replicas_;
