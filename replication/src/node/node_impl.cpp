@@ -446,7 +446,7 @@ void node_impl::tick(std::optional<tick_group> only) {
     shard_.notify(protocols_.tick(loop_.now(), close, only));
     renew_if_due();
     shard_.advance();
-    if (is_review_due_ && !shard_.is_loading()) [[unlikely]] {
+    if (is_review_due_) [[unlikely]] {
         review_own_copy();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
@@ -1008,6 +1008,14 @@ void node_impl::enforce_bans() {
 
 void node_impl::review_own_copy() {
     const codec::member& own = list_.rows().at(self().node);
+    if (shard_.is_loading()) {
+        // Otherwise, an emptied peer would take this node's remains for all that it has confirmed.
+        if (shard_.has_disk() && shard_.disk()->is_damaged() && !own.may_lack_writes()) {
+            members_.merge({.node = self().node, .standing = {.step = own.standing.step + 1}});
+            work_.set();
+        }
+        return;
+    }
     const bool is_first = opened_us_ == 0;
     opened_us_ = is_first ? cluster_time() : opened_us_;
     const ack_exchange& acks = shard_.progress();
@@ -1018,7 +1026,7 @@ void node_impl::review_own_copy() {
         if (is_first && acks.neighbours().is_linked(node)) {
             loaded_from_[node] = row.incarnation;
         }
-        if (node == self().node || loaded_from_.contains(node) ||
+        if (node == self().node || (loaded_from_.contains(node) && !row.may_lack_writes()) ||
             (peer != nullptr && peer->joined_us > opened_us_)) {
             heard.push_back(node);
         }

@@ -129,8 +129,7 @@ void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer) {
         throw handshake_refused(
             close_reason::other_cluster,
             fmt::format("expected the member list {:x}, found {:x} at node {}, which was bootstrapped "
-                        "separately: correct the peers' addresses, or give up a node's data by emptying its "
-                        "directory",
+                        "separately: correct the peers' addresses",
                         own, theirs, peer));
     }
 }

@@ -87,7 +87,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_only_the_addresses_of_a_twin_cluster_is_not_
     at(6).options.peers = addresses(3);
     restart(at(6));
     world.run_for(30s);
-    BOOST_TEST(readiness_text(at(6)).find("emptying its directory") != std::string::npos,
+    BOOST_TEST(readiness_text(at(6)).find("correct the peers' addresses") != std::string::npos,
                readiness_text(at(6)));
     world.start(machine(4));
     world.run_for(20s);

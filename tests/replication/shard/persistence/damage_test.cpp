@@ -357,6 +357,21 @@ BOOST_AUTO_TEST_CASE(a_voter_that_has_lost_all_files_but_its_id_does_not_vote) {
     try_damage(1, all, false);
 }
 
+BOOST_AUTO_TEST_CASE(an_emptied_node_is_no_witness_for_a_damaged_one) {
+    for (const std::uint64_t seed : {1U, 2U}) {
+        damage_lab lab(seed, 3);
+        lab.fill_two_of_three();
+        lab.damage(1, {{"/data"}});
+        lab.delete_files(2, "/data/segment-");
+        lab.start_machines();
+        lab.world.run_for(30s);
+        // Node 1 can have loaded only from node 3, which is behind.
+        BOOST_TEST(!lab.is_open(2));
+        BOOST_TEST(lab[2]->admin().loading_obstacle().find("/data/segment-") != std::string::npos);
+        BOOST_TEST((lab.await(3, check_health(*lab[3])).level != health_level::ok));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(nodes_that_are_all_damaged_stay_closed_and_name_the_file) {
     for (const char* const prefix : {"/data/snapshot-", "/data/shard-"}) {
         damage_lab lab(1, 2);
