@@ -143,7 +143,10 @@ BOOST_AUTO_TEST_CASE(no_zone_keeps_a_majority_once_the_other_zones_have_joined) 
 
 BOOST_AUTO_TEST_CASE(seven_nodes_survive_three_failures_in_turn_and_the_former_voters_return_as_learners) {
     voter_lab here(".......", 7);
-    here.expect_voters({1, 2, 3, 4, 5});
+    // The two learners that catch up first get the further votes.
+    for (const voter_ids& each : here.voters()) {
+        BOOST_TEST((each.size() == 5 && std::ranges::includes(each, voter_ids{1, 2, 3})));
+    }
     voter_ids dead;
     while (dead.size() < 3) {
         // Each falls silent, without closing its links.
