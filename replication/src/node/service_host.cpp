@@ -27,6 +27,7 @@ namespace {
                                     options.bootstrap_delay};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
     settings.parent = options.directory;
+    settings.list_group = options.raft_members ? list_keeper::group_name : "";
     if (settings.directory.empty() && !options.directory.empty()) {
         settings.directory = options.directory + "/raft";
     }

@@ -1,5 +1,6 @@
 // Clusters that were bootstrapped separately stay apart, and a node that its peers refuse is not ready.
 #include <phoenix/replication/health.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "member_lab.hpp"
@@ -78,6 +79,25 @@ BOOST_FIXTURE_TEST_CASE(a_twin_cluster_takes_no_votes_and_no_links, twin_lab) {
     BOOST_TEST(list_of(at(1)).status().number == list);
     add_host(memory, &at(1));
     BOOST_TEST(await(at(7), list_of(at(7)).until_joined()).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(no_group_exists_before_all_initial_members_have_the_list_that_names_their_cluster) {
+    testing::test_cluster here;
+    for (test_node& each : here.add_mesh(3)) {
+        each.options.directory = "/data";
+        each.options.bootstrap_expect = 3;
+        each.options.raft_members = {.address = each.address()};
+        each.on_start = [](node& self) {
+            static_cast<void>(self.open_kv("map"));
+        };
+    }
+    const auto has_group = [](const test_node& each) {
+        return each.is_running() && !each->open_kv("map").group().status().members.voters.empty();
+    };
+    here.await([&] { return std::ranges::any_of(here.nodes(), has_group); });
+    for (const test_node& each : here.nodes()) {
+        BOOST_TEST(each->admin().members()->status().number != 0U);
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_with_only_the_addresses_of_a_twin_cluster_is_not_ready, twin_lab) {

@@ -125,6 +125,12 @@ std::string bootstrap::suspicion(const survey& peers) const {
         return "the initial members have just linked, and give the members of an existing group time to dial "
                "them";
     }
+    // The list identifies the cluster in handshakes. Without it, a node would take this group's data into a twin cluster.
+    const std::string& list_group = context_.options.list_group;
+    if (absent.empty() && !list_group.empty() && group_.name() != list_group &&
+        !context_.cluster.is_raft_managed()) {
+        return "the member list has not been bootstrapped yet, and comes first";
+    }
     return absent;
 }
 

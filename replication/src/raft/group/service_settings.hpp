@@ -19,6 +19,8 @@ struct service_settings : service_options {
     bool has_full_frames = true;
     /// The node's directory, if it has one. The service creates `directory` if that is its subfolder `raft`.
     std::string parent = {};
+    /// The group that keeps the member list; empty unless that is Raft-managed.
+    std::string list_group = {};
 
     [[nodiscard]] bool is_initial_member(node_id node) const noexcept {
         return node != 0 && node <= bootstrap_expect;
