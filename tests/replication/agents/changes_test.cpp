@@ -244,7 +244,8 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
     lab.propagate();
     lab.apply(4, lab[4].limit.set(9));
     BOOST_TEST(lab.node(4).admin().members()->status().voters.size() == 4U);
-    BOOST_TEST(lab.node(4).agents().group().status().members.voters.size() == 4U);
+    // The group is created after the list, so the fourth vote comes later, too.
+    lab.await([&] { return lab.node(4).agents().group().status().members.voters.size() == 4; });
 }
 
 BOOST_AUTO_TEST_SUITE_END()
