@@ -340,7 +340,11 @@ private:
             std::max(services_.groups().unsynced_age(),
                      core_.disk() != nullptr ? core_.disk()->unsynced_age() : net::nanoseconds(0));
         problem_report found{.area = health_area::disks};
-        if ((status.durability && !status.durability->accepts_changes) || services_.groups().is_disk_full()) {
+        if (core_.disk() != nullptr && core_.disk()->is_lost()) {
+            report.disk = disk_health::lost;
+            found.text = "has lost its directory, and saves nothing until it is restarted";
+        } else if ((status.durability && !status.durability->accepts_changes) ||
+                   services_.groups().is_disk_full()) {
             report.disk = disk_health::full;
             found.text = "cannot save its data: its disk is full, or has failed";
         } else if (age > healthy_unsynced_age_max) {
@@ -355,6 +359,13 @@ private:
         } else {
             report.disk = status.durability ? disk_health::ok : disk_health::none;
             return;
+        }
+        if (report.disk == disk_health::lost) {
+            // A refusal of writes is only the consequence, and its advice concerns a full disk.
+            const bool refuses = std::erase_if(report.problems, [](const problem_report& each) {
+                                     return each.area == health_area::disks;
+                                 }) > 0;
+            found.level = refuses ? health_level::down : found.level;
         }
         report.problems.push_back(std::move(found));
     }

@@ -110,7 +110,8 @@ private:
     }
 
     [[nodiscard]] bool can_write(node_id node) const {
-        return reports_.at(node).disk != disk_health::full && reports_.at(node).disk != disk_health::behind;
+        const disk_health disk = reports_.at(node).disk;
+        return disk != disk_health::full && disk != disk_health::behind && disk != disk_health::lost;
     }
 
     // --- The result.
@@ -197,6 +198,11 @@ private:
             return;
         }
         for (const node_id node : needed.alive) {
+            // Only a restart makes such a node fit, so it merely waits for a majority that has the data in memory.
+            if (reports_.at(node).disk == disk_health::lost &&
+                remaining(needed.alive, node).size() >= needed.majority()) {
+                continue;
+            }
             if (const nodes left = remaining(needed.fit, node); left.size() < needed.majority()) {
                 forbid_stop(node,
                             fmt::format("{} would lose its majority, since {} down, behind or about to stop",

@@ -93,7 +93,7 @@ std::string_view to_string(health_area area) noexcept {
 }
 
 std::string_view to_string(disk_health disk) noexcept {
-    return enumerator_name(disk, {"none", "ok", "behind", "full", "damaged"});
+    return enumerator_name(disk, {"none", "ok", "behind", "full", "damaged", "lost"});
 }
 
 std::string to_string(const cluster_health& health) {

@@ -104,6 +104,11 @@ public:
     /// Set while this node is leaving.
     std::shared_ptr<const departure_plan> leaving;
 
+    /// Returns the reason if the directory is no longer the one of the first call; otherwise, an empty string.
+    [[nodiscard]] net::task<std::string> check_directory() {
+        return failure_of(expect_same_directory(options.directory, &directory_origin_));
+    }
+
 private:
     void changed();
     [[nodiscard]] net::task<std::uint64_t> restore();
@@ -129,6 +134,7 @@ private:
 
     /// The end of node_options::bootstrap_delay. Unknown until run() begins.
     net::monotonic_time bootstrap_due_ = net::no_deadline;
+    std::uint64_t directory_origin_ = 0;
     net::event saving_due_;
     net::event keeping_due_;
     change_signal progress_;
@@ -195,9 +201,8 @@ net::task<std::uint64_t> member_service::parts::restore() {
 net::task<> member_service::parts::save_lists(std::uint64_t saved) {
     // A node uses other members only once they are on disk. After a restart, it must not return to a list without a
     // newcomer that it has fed.
-    std::uint64_t origin = 0;
     // A failure is repeated, and logged, with the first list.
-    std::string failure = co_await failure_of(expect_same_directory(options.directory, &origin));
+    std::string failure = co_await check_directory();
     for (;;) {
         co_await saving_due_.wait();
         saving_due_.reset();
@@ -206,7 +211,7 @@ net::task<> member_service::parts::save_lists(std::uint64_t saved) {
         }
         const codec::raft_member_list list = exchange.latest();
         // If the path now leads to another directory, nothing must be created there.
-        failure = co_await failure_of(expect_same_directory(options.directory, &origin));
+        failure = co_await check_directory();
         if (failure.empty()) {
             failure = co_await failure_of(write_list_file(path(), codec::encode(list)));
         }
@@ -384,6 +389,14 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
         co_return allowed;
     }
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
+        // The node would refuse writes from now on, but could never save the list that ends its membership.
+        if (!parts_->options.directory.empty()) {
+            const std::string failure = co_await parts_->check_directory();
+            if (!failure.empty()) {
+                co_return result<>::rejected(errc::not_durable,
+                                             "restart this node first, or stop it and remove it: " + failure);
+            }
+        }
         const auto plan = std::make_shared<const departure_plan>(departure_plan{lists.self()});
         const result<std::uint64_t> checked = co_await lists.host().check_departure(plan, deadline);
         if (!checked) {

@@ -97,6 +97,19 @@ struct placed_load {
 
 BOOST_AUTO_TEST_SUITE(leaving_test)
 
+BOOST_AUTO_TEST_CASE(a_node_without_its_directory_refuses_to_leave_and_keeps_taking_writes) {
+    lab here;
+    here.bootstrap({disk, disk});
+    test_node& third = here[3];
+    third.options.raft.failure_stops_node = false;
+    here.restart(third);
+    here.world.run_for(5s);
+    here.world.damage_file(third.machine(), {"/first"});
+    here.world.run_for(5s);
+    BOOST_TEST(is_outcome(here.await(third, list_of(third).leave(5s)), rejected, "restart this node"));
+    put(third, "late");
+}
+
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
     here.bootstrap({disk, memory});

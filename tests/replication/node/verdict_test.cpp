@@ -279,6 +279,18 @@ BOOST_AUTO_TEST_CASE(writes_in_a_deleted_directory_are_not_on_the_disk) {
     BOOST_TEST(!here.stop(3).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(nodes_that_have_lost_their_directories_may_restart_one_by_one) {
+    judged_cluster here(true, {}, 0);
+    for (const std::size_t number : {1, 2}) {
+        here.world.damage_file(here.machine(number), {"/data"});
+    }
+    here.world.run_for(5s);
+    BOOST_TEST(has_text(here.headline(3), "has lost its directory, and saves nothing until it is restarted"));
+    BOOST_TEST(!here.may_stop(3).is_ok());
+    BOOST_TEST(here.may_stop(1).is_ok());
+    BOOST_TEST(!here.may_stop(2).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(steady_writes_do_not_forbid_a_stop) {
     judged_cluster here(false, {.latency = 20ms, .disk = {}, .faults = {}}, 0);
     here.machine(3).here().spawn(add_steadily(here[3].get()));

@@ -36,8 +36,8 @@ enum class health_level : std::uint8_t {
 enum class health_area : std::uint8_t { members, links, raft, shards, disks, memory };
 
 /// See durability_status. A disk that has failed counts as `full`. It is `behind` if a record of the objects or of Raft has
-/// been waiting for it for more than 2 s.
-enum class disk_health : std::uint8_t { none, ok, behind, full, damaged };
+/// been waiting for it for more than 2 s, and `lost` if the directory of the objects was deleted, replaced or unmounted.
+enum class disk_health : std::uint8_t { none, ok, behind, full, damaged, lost };
 
 struct cluster_health {
     struct problem {

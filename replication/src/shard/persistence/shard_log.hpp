@@ -108,6 +108,9 @@ public:
         return journal_ ? journal_->backlog_bytes() : 0;
     }
 
+    /// See journal::is_lost().
+    [[nodiscard]] bool is_lost() const noexcept { return journal_ && journal_->is_lost(); }
+
     /// See journal::unsynced_age().
     [[nodiscard]] net::nanoseconds unsynced_age() const noexcept {
         return journal_ ? journal_->unsynced_age() : net::nanoseconds(0);
