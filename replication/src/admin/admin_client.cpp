@@ -59,7 +59,7 @@ struct admin_client::connection {
     const handshake_options who;
     const session_options options;
     const net::nanoseconds deadline;
-    const no_view view;
+    no_view view;
     const std::unique_ptr<link_credentials> credentials;
     mesh_counters counters;
     handshaker doorman;

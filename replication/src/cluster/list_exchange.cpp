@@ -222,7 +222,7 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
 }
 
 void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
-    expect_same_list(latest_.cluster_id, cluster_id, links_.at(link).node);
+    expect_same_origin({latest_.cluster_id}, {cluster_id}, links_.at(link).node);
     if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected node {} to name no member list, or one with a cluster id and a "

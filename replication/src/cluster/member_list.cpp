@@ -1,10 +1,12 @@
 #include "cluster/member_list.hpp"
 
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -23,6 +25,14 @@ void merge_into(std::vector<T>& list, const std::vector<T>& more) {
     list = std::move(both);
 }
 
+void merge_lowest(std::vector<codec::founding>& list, const std::vector<codec::founding>& more,
+                  std::size_t count) {
+    std::set<codec::founding> both(list.begin(), list.end());
+    both.insert(more.begin(), more.end());
+    list.assign(both.begin(), both.end());
+    list.resize(std::min(list.size(), count));
+}
+
 /// Joins two values of codec::member::uncovered.
 [[nodiscard]] std::vector<codec::vector_entry> join_uncovered(const std::vector<codec::vector_entry>& a,
                                                               const std::vector<codec::vector_entry>& b) {
@@ -39,6 +49,8 @@ void join(codec::member& known, const codec::member& row) {
     const auto listing =
         std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
     std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    std::vector<codec::founding> foundings = known.foundings;
+    merge_lowest(foundings, row.foundings, codec::member::foundings_max);
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
@@ -61,6 +73,7 @@ void join(codec::member& known, const codec::member& row) {
     }
     std::tie(known.listing, known.is_dismissed) = listing;
     known.uncovered = std::move(uncovered);
+    known.foundings = std::move(foundings);
     known.is_named = is_named;
     known.zone = zone;
     known.exclusion = exclusion;
@@ -113,6 +126,21 @@ bool member_list::merge(const codec::member& row) {
     }
     check();
     return has_changed;
+}
+
+void member_list::add_founding(codec::founding found) {
+    // If a group is bootstrapped anew, the row keeps its first id, which the absent members know.
+    if (std::ranges::count(rows_.at(self_).foundings, found.group, &codec::founding::group) == 0) {
+        merge({.node = self_, .foundings = {found}});
+    }
+}
+
+std::vector<codec::founding> member_list::foundings() const {
+    std::vector<codec::founding> all;
+    for (const auto& [node, row] : rows_) {
+        merge_lowest(all, row.foundings, codec::hello::foundings_max);
+    }
+    return all;
 }
 
 void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t number) {

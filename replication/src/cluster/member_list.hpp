@@ -50,6 +50,13 @@ public:
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
 
+    /// Records in the local node's row that it takes part in a Raft group.
+    void add_founding(codec::founding found);
+
+    /// Returns codec::hello::foundings. Rows outlast their nodes' data, so two nodes of one cluster keep having a founding
+    /// in common, even if the group is bootstrapped anew while one of them is away.
+    [[nodiscard]] std::vector<codec::founding> foundings() const;
+
     /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
     void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
 

@@ -53,6 +53,9 @@ public:
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
 
+    /// See member_list::add_founding().
+    virtual void add_founding(std::uint64_t group, std::uint64_t cluster_id) = 0;
+
     /// Returns a text that names the dialled addresses without a link; empty if there are none.
     [[nodiscard]] virtual std::string missing_peers() const = 0;
 

@@ -366,6 +366,9 @@ net::task<> node_impl::run_mesh() {
     if (source_ != nullptr) {
         co_await has_read_list_.wait();
     }
+    if (before_linking_) {
+        co_await before_linking_();
+    }
     co_await mesh_.run();
 }
 
@@ -664,6 +667,15 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
     }
 }
 
+void node_impl::join_origin(const cluster_origin& theirs, node_id node) {
+    const cluster_origin own = origin();
+    expect_same_origin(own, theirs, node);
+    // The peer's rows would come too late for a second handshake that is under way, whose cluster would list this node.
+    if (own.foundings.empty()) {
+        list_.merge({.node = self().node, .foundings = theirs.foundings});
+    }
+}
+
 void node_impl::session_up(session& added) {
     const scope_exit changed([this] { targets_.reset(); });
     if (added.peer().is_admin_client()) {
@@ -671,12 +683,12 @@ void node_impl::session_up(session& added) {
         return;
     }
     // This node may have got a list during the handshake.
-    expect_same_list(list_id(), added.peer().list_id, added.peer().replica.node);
+    expect_same_origin(origin(), added.peer().origin, added.peer().replica.node);
     restore_.admit(added.peer());
     exchange_bans(added.peer());
     const bool takes_part = (added.peer().features & codec::feature::raft_member_list) != 0;
     if (takes_part && peers_list_id_ == 0) {
-        peers_list_id_ = added.peer().list_id;
+        peers_list_id_ = added.peer().origin.list_id;
     }
     mismatch_ends_ = {};
     const bool waits = source_ != nullptr && takes_part;

@@ -68,6 +68,9 @@ public:
     /// Sets a task that runs from the moment when the services are cancelled until the links close.
     void run_while_stopping(std::function<net::task<>()> start) { while_stopping_ = std::move(start); }
 
+    /// Sets a function whose task ends before the node makes its first handshake.
+    void run_before_linking(std::function<net::task<>()> start) { before_linking_ = std::move(start); }
+
     /// Sets a function that is called once the directory is read, before any task that waits for that resumes.
     void on_directory_read(std::function<void()> callback) { directory_read_ = std::move(callback); }
 
@@ -213,9 +216,11 @@ private:
     void fenced(std::uint64_t highest) override;
     void mismatched(const greeting& met, const std::string& address) override;
 
-    [[nodiscard]] std::uint64_t list_id() const noexcept override {
-        return source_ != nullptr ? source_->list_id() : peers_list_id_;
+    [[nodiscard]] cluster_origin origin() const override {
+        return {source_ != nullptr ? source_->list_id() : peers_list_id_, list_.foundings()};
     }
+
+    void join_origin(const cluster_origin& theirs, node_id node) override;
 
     [[nodiscard]] std::uint64_t kept_time() const override;
 
@@ -277,6 +282,11 @@ private:
     bool dial(const std::string& address) override { return mesh_.dial(address); }
 
     bool stop_dialling(std::string_view address) override { return mesh_.stop_dialling(address); }
+
+    void add_founding(std::uint64_t group, std::uint64_t cluster_id) override {
+        list_.add_founding({group, cluster_id});
+        work_.set();
+    }
 
     [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
 
@@ -368,6 +378,7 @@ private:
     net::monotonic_time shard_due_ = net::no_deadline;
     net::event stop_requested_;
     std::function<net::task<>()> while_stopping_;
+    std::function<net::task<>()> before_linking_;
     std::function<void()> directory_read_;
     /// The scope of serve(); valid during each tick.
     net::scope* tasks_ = nullptr;

@@ -63,6 +63,10 @@ void service_host::attach(node_impl& core) {
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     groups_.set_cluster_clock(std::bind_front(&node_impl::cluster_time, &core));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
+    if (options_.directory.empty() && !options_.raft.directory.empty()) {
+        // No member rows are kept, so only Raft's data tells to which cluster this node belongs.
+        core.run_before_linking(std::bind_front(&raft::raft_service::until_groups_read, &groups_));
+    }
     groups_.set_memory_max(options_.memory_max);
     groups_.on_log_bytes(
         std::bind_front(&memory_census::set_auxiliary, &core.data().census(), &auxiliary_memory::raft_logs));

@@ -124,13 +124,29 @@ std::string find_unequal_limit(const admission_party& first, const admission_par
     return {};
 }
 
-void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer) {
-    if (own != 0 && theirs != 0 && own != theirs) {
+void expect_same_origin(const cluster_origin& own, const cluster_origin& theirs, node_id peer) {
+    const auto refuse = [peer](const char* what, std::uint64_t expected, std::uint64_t found) {
         throw handshake_refused(
             close_reason::other_cluster,
-            fmt::format("expected the member list {:x}, found {:x} at node {}, which was bootstrapped "
+            fmt::format("expected the {} {:x}, found {:x} at node {}, which was bootstrapped "
                         "separately: correct the peers' addresses",
-                        own, theirs, peer));
+                        what, expected, found, peer));
+    };
+    if (own.list_id != 0 && theirs.list_id != 0) {
+        if (own.list_id != theirs.list_id) {
+            refuse("member list", own.list_id, theirs.list_id);
+        }
+        return;
+    }
+    if (std::ranges::find_first_of(own.foundings, theirs.foundings) != own.foundings.end()) {
+        return;
+    }
+    // Different groups prove nothing: the parts of one cluster may each have heard of only some.
+    for (const codec::founding& each : own.foundings) {
+        const auto twin = std::ranges::find(theirs.foundings, each.group, &codec::founding::group);
+        if (twin != theirs.foundings.end()) {
+            refuse("Raft group", each.id, twin->id);
+        }
     }
 }
 

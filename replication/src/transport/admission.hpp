@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -29,7 +30,13 @@ struct admission_party {
 /// unchanged, so a member with a lower limit would close its links again and again.
 [[nodiscard]] std::string find_unequal_limit(const admission_party& first, const admission_party& second);
 
-/// Throws handshake_refused if both nodes know a Raft-managed member list (codec::hello::list_id), but not the same one.
-void expect_same_list(std::uint64_t own, std::uint64_t theirs, node_id peer);
+/// The facts that tell a cluster from another one with the same name and secret. See codec::hello for the fields.
+struct cluster_origin {
+    std::uint64_t list_id = 0;
+    std::vector<codec::founding> foundings = {};
+};
+
+/// Throws handshake_refused if the clusters of the two nodes were bootstrapped separately.
+void expect_same_origin(const cluster_origin& own, const cluster_origin& theirs, node_id peer);
 
 } // namespace phoenix::replication

@@ -61,7 +61,8 @@ handshake::handshake(side which, const handshake_options& options, const moment&
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
-    mine.list_id = at_.list_id;
+    mine.list_id = at_.origin.list_id;
+    mine.foundings = at_.origin.foundings;
     hello_ = codec::encode(mine, options_.frames);
     check_invariants();
 }
@@ -133,8 +134,8 @@ handshake::reaction handshake::take_hello(const codec::frame& frame) {
             fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
     // This precedes all checks of the node's id, which means nothing in another cluster.
-    expect_same_list(at_.list_id, theirs.list_id, node_id(theirs.node));
-    peer_.list_id = theirs.list_id;
+    peer_.origin = {theirs.list_id, theirs.foundings};
+    expect_same_origin(at_.origin, peer_.origin, node_id(theirs.node));
     if (theirs.node == 0 || theirs.incarnation == 0) {
         throw handshake_refused(
             close_reason::protocol_violation,
@@ -194,6 +195,9 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
     }
     if (std::optional<handshake_refused> refusal = admit_ ? admit_(peer_.replica) : std::nullopt) {
         return std::move(*refusal);
+    }
+    if (at_.join_origin && !peer_.is_admin_client()) {
+        at_.join_origin(peer_.origin, peer_.replica.node);
     }
     if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);

@@ -27,6 +27,7 @@
 #include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "transport/admission.hpp"
 #include "transport/authenticated_transport.hpp"
 
 #include <algorithm>
@@ -101,8 +102,7 @@ struct session_peer {
     std::uint64_t receiver_ban = 0;
     std::uint64_t backup = 0;
     bool is_restoring = false;
-    /// As in the peer's codec::hello.
-    std::uint64_t list_id = 0;
+    cluster_origin origin = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };
@@ -132,8 +132,10 @@ public:
         std::function<codec::admission_terms(node_id node)> terms_for = {};
         /// Returns the formats of this side's data (base/format_rules.hpp). If empty, they are not compared.
         std::function<std::vector<codec::data_format>()> formats = {};
-        /// See codec::hello::list_id.
-        std::uint64_t list_id = 0;
+        cluster_origin origin = {};
+        /// Gets the origin of an authenticated node, which cannot complete the handshake before this has returned.
+        /// Throws handshake_refused. May be empty.
+        std::function<void(const cluster_origin& theirs, node_id node)> join_origin = {};
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `options` and everything

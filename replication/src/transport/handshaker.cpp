@@ -217,7 +217,10 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     handshake::moment at;
     at.time_us = view_.kept_time();
     at.secret = with.secret;
-    at.list_id = view_.list_id();
+    at.origin = view_.origin();
+    at.join_origin = [this](const cluster_origin& theirs, node_id node) {
+        view_.join_origin(theirs, node);
+    };
     at.channel = frames.connection().channel();
     at.terms_for = [this, side = with.side](node_id node) {
         codec::admission_terms terms = view_.terms_for(node, side);

@@ -55,8 +55,10 @@ public:
     /// See handshake::moment::formats.
     [[nodiscard]] virtual std::vector<codec::data_format> offered_formats() const { return {}; }
 
-    /// See codec::hello::list_id.
-    [[nodiscard]] virtual std::uint64_t list_id() const noexcept { return 0; }
+    [[nodiscard]] virtual cluster_origin origin() const { return {}; }
+
+    /// See handshake::moment::join_origin.
+    virtual void join_origin(const cluster_origin& /*theirs*/, node_id /*node*/) {}
 };
 
 struct greeting {
@@ -90,7 +92,7 @@ public:
     /// All arguments must outlive the handshaker. If `who.self` changes, handshakes in progress fail. `credentials`
     /// is null if TLS is off, and must also outlive the connections.
     handshaker(net::loop& owner, const handshake_options& who, const session_options& options,
-               const cluster_view& view, mesh_counters& counters,
+               cluster_view& view, mesh_counters& counters,
                const link_credentials* credentials = nullptr) noexcept
         : loop_(owner), who_(who), options_(options), view_(view), counters_(counters),
           credentials_(credentials) {}
@@ -143,7 +145,7 @@ private:
     net::loop& loop_;
     const handshake_options& who_;
     const session_options& options_;
-    const cluster_view& view_;
+    cluster_view& view_;
     mesh_counters& counters_;
     const link_credentials* credentials_;
     /// Oldest first; at most session_options::unauthenticated_max.

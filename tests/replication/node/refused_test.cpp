@@ -53,7 +53,105 @@ struct twin_lab : lab {
     }
 };
 
+enum class storage : std::uint8_t { none, raft_only, all };
+
+/// The same with the default member list, and a Raft group in each cluster.
+struct unlisted_twin_lab : testing::test_cluster {
+    explicit unlisted_twin_lab(storage kept) {
+        for (std::size_t number = 1; number <= 6; ++number) {
+            add();
+        }
+        for (std::size_t number = 1; number <= 6; ++number) {
+            test_node& each = (*this)[number];
+            each.options.id = node_id((number - 1) % 3 + 1);
+            each.options.peers = addresses_from(number <= 3 ? 1 : 4);
+            each.options.bootstrap_expect = 3;
+            each.options.directory = kept == storage::all ? "/data" : "";
+            each.options.raft.directory = kept == storage::raft_only ? "/" : "";
+            each.on_start = [](node& self) {
+                static_cast<void>(self.open_kv("map"));
+            };
+        }
+        world.run_for(15s);
+        put((*this)[1], "ours");
+        put((*this)[4], "theirs");
+        world.run_for(2s);
+    }
+
+    [[nodiscard]] std::vector<std::string> addresses_from(std::size_t first) {
+        return {(*this)[first].address(), (*this)[first + 1].address(), (*this)[first + 2].address()};
+    }
+
+    [[nodiscard]] raft::group group_of(std::size_t number) { return (*this)[number]->open_kv("map").group(); }
+
+    void expect_undisturbed() {
+        for (const std::size_t number : {1, 2, 3}) {
+            BOOST_TEST(!holds((*this)[number], "theirs"));
+            BOOST_TEST(!holds((*this)[number + 3], "ours"));
+        }
+        for (const std::size_t number : {1, 4}) {
+            const cluster_health health = await((*this)[number], check_health(*(*this)[number]));
+            BOOST_TEST((health.level == health_level::ok), health.summary);
+        }
+    }
+};
+
 } // namespace
+
+BOOST_AUTO_TEST_CASE(twin_clusters_with_the_default_member_list_are_told_apart_by_their_groups) {
+    for (const storage kept : {storage::none, storage::raft_only, storage::all}) {
+        BOOST_TEST_INFO_SCOPE("storage " << static_cast<int>(kept));
+        unlisted_twin_lab here(kept);
+        const crdt::replica_id before = here[2]->self();
+        if (kept == storage::none) {
+            here[5]->admin().dial(here[1].address());
+        } else {
+            here[5].options.peers = here.addresses_from(1);
+            here.restart(here[5]);
+        }
+        here.world.run_for(30s);
+        BOOST_TEST(here[1].has_said("bootstrapped separately"));
+        BOOST_TEST((here[2]->self() == before));
+        here[5]->admin().stop_dialling(here[1].address());
+        here[5].options.peers = here.addresses_from(4);
+        if (kept != storage::none) {
+            here.restart(here[5]);
+        }
+        here.world.run_for(30s);
+        here.expect_undisturbed();
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_groups_joins_one_of_two_twin_clusters_and_stays_there) {
+    unlisted_twin_lab here(storage::all);
+    test_node& both = here.add_dialling({1, 2, 3, 4, 5, 6});
+    both.options.directory = "/data";
+    here.world.run_for(30s);
+    const bool is_ours = holds(both, "ours");
+    BOOST_TEST(is_ours != holds(both, "theirs"));
+    both.options.peers = here.addresses_from(is_ours ? 4 : 1);
+    here.restart(both);
+    here.world.run_for(30s);
+    BOOST_TEST(readiness_text(both).find("correct the peers' addresses") != std::string::npos,
+               readiness_text(both));
+    both.options.peers = here.addresses_from(is_ours ? 1 : 4);
+    here.restart(both);
+    here.world.run_for(30s);
+    here.expect_undisturbed();
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_was_away_during_a_recovery_is_no_twin) {
+    unlisted_twin_lab here(storage::all);
+    here.world.kill(here.machine(2));
+    here.world.kill(here.machine(3));
+    here.world.run_for(5s);
+    here.group_of(1).recover();
+    here.world.run_for(5s);
+    here.restart(here[1]);
+    here.world.start(here.machine(2));
+    here.world.run_for(10s);
+    BOOST_TEST(here[1].is_linked(2));
+}
 
 BOOST_FIXTURE_TEST_CASE(a_twin_cluster_takes_no_votes_and_no_links, twin_lab) {
     const std::uint64_t list = list_of(at(1)).status().number;

@@ -12,6 +12,10 @@ std::vector<node_id> cluster_view::members() const {
     return is_closed() ? others_->members().configured() : others_->members_and_self();
 }
 
+void cluster_view::add_founding(std::uint64_t group, std::uint64_t cluster_id) {
+    host_->add_founding(group, cluster_id);
+}
+
 net::task<> cluster_view::until_tick() {
     has_ticked_.reset();
     request_tick_();

@@ -38,6 +38,11 @@ public:
 
     void tick() noexcept { has_ticked_.set(); }
 
+    // --- Calls from the groups.
+
+    /// See member_list::add_founding().
+    void add_founding(std::uint64_t group, std::uint64_t cluster_id);
+
     // --- Queries.
 
     /// Returns the linked nodes that can take part in Raft groups.
@@ -73,7 +78,7 @@ private:
 
     const std::function<void()> request_tick_;
     const membership* others_ = nullptr;
-    const member_host* host_ = nullptr;
+    member_host* host_ = nullptr;
     std::map<link_id, linked_node> links_;
     net::event has_ticked_;
 };

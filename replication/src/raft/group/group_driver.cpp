@@ -28,6 +28,7 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
     }
     recorded_commit_ = group_.core().log().ever_committed();
     store_.restore_own();
+    report_founding();
     if (group_.context().options.is_initial_member(group_.context().self.node)) {
         work_.spawn(bootstrap_.run());
     }
@@ -69,6 +70,19 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
                                 std::holds_alternative<append_request>(received.body);
         if (takes_part && screen(received, cluster_id)) {
             group_.step(received);
+        }
+    }
+}
+
+void group_driver::report_founding() {
+    if (has_reported_founding_) {
+        return;
+    }
+    if (const std::uint64_t cluster_id = group_.core().log().members().cluster_id; cluster_id != 0) {
+        has_reported_founding_ = true;
+        // The member list has an id of its own. Its group may be the remains of a bootstrapping that has failed.
+        if (group_.name() != group_.context().options.list_group) {
+            group_.context().cluster.add_founding(group_.id(), cluster_id >> 32U);
         }
     }
 }
@@ -208,6 +222,7 @@ net::monotonic_time group_driver::run() {
         return now; // a caller that continues asks for an earlier run
     }
     finish_writes();
+    report_founding();
     recover_if_separated(group_);
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
         // The leader refuses the replacement while another change is pending, so the request is retried.

@@ -105,6 +105,7 @@ void group_runner::start_groups(net::scope& children) {
     }
     tasks_ = &children;
     start_new_groups();
+    context_.has_read_groups.set();
     context_.links.announce({.disk = context_.self.disk,
                              .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
                              .has_directory = log_.has_value()});

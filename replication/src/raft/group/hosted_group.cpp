@@ -434,7 +434,9 @@ void hosted_group::recover() {
     has_failed_entry_ = false;
     failure_.clear();
     core_->set_unfit(false);
-    core_->recover(context_.loop.now(), context_.loop.random() | 1, cause);
+    // The upper half stays, so that the node does not look like one of a twin cluster (codec::founding).
+    const std::uint64_t kept = core_->log().members().cluster_id >> 32U << 32U;
+    core_->recover(context_.loop.now(), kept | context_.loop.random() >> 32U | 1, cause);
     wake();
 }
 

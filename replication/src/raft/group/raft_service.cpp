@@ -228,6 +228,12 @@ bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
 }
 
+net::task<> raft_service::until_groups_read() {
+    if (!groups_.empty()) {
+        co_await context_->has_read_groups.wait();
+    }
+}
+
 const service_settings& raft_service::options() const noexcept {
     return context_->options;
 }
@@ -248,6 +254,7 @@ void raft_service::write_metrics(telemetry::metric_writer& out) const {
 net::task<> raft_service::run() {
     const scope_exit guard([this] {
         has_stopped_ = true;
+        context_->has_read_groups.set();
         for (const auto& [id, each] : groups_) {
             each->close(stopped_reason);
         }

@@ -101,6 +101,9 @@ public:
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;
 
+    /// Waits until the groups that are open have been read from disk, or until the service has failed.
+    [[nodiscard]] net::task<> until_groups_read();
+
     [[nodiscard]] const service_settings& options() const noexcept;
 
     [[nodiscard]] std::vector<std::string> group_names() const;

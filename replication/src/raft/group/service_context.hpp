@@ -49,6 +49,8 @@ public:
     peer_links links;
     relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval()};
     cluster_view cluster;
+    /// See raft_service::until_groups_read().
+    net::event has_read_groups;
     /// The size of the entries at which a group takes a snapshot for the sake of node_options::memory_max. As much may
     /// stay in its log afterwards.
     std::size_t log_share = SIZE_MAX;
