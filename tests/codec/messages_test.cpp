@@ -310,6 +310,8 @@ BOOST_AUTO_TEST_CASE(one_envelope_carries_the_frames_of_all_channels_in_one_lane
         (void)refusal(errc::malformed_message, [&] { (void)read_envelope(altered); });
     }
     (void)refusal(errc::malformed_message, [] { (void)encode(keyspace_copies{1, 4, 3, 1, {{.shard = 4}}}); });
+    (void)refusal(errc::malformed_message,
+                  [] { (void)encode(keyspace_copies{.shards = 4, .whole_copies = {{.shard = 4}}}); });
     (void)encode(keyspace_copies{1, 1, 1, 1, std::vector<announced_copy>(keyspace_copies::page_size)},
                  {.frame_bytes_max = 1024});
 }

@@ -242,6 +242,9 @@ inline void mend(keyspace_copies& message, random_frames& /*from*/) {
     for (announced_copy& each : message.copies) {
         each.shard %= std::max(message.shards, 1U);
     }
+    for (whole_copy& each : message.whole_copies) {
+        each.shard %= std::max(message.shards, 1U);
+    }
 }
 
 inline void mend(presence_page& message, random_frames& from) {

@@ -299,6 +299,12 @@ void check(const keyspace_copies& message, const limits& /*bounds*/) {
             refuse("keyspace_copies.copies", fmt::format("a shard below {}", message.shards), each.shard);
         }
     }
+    for (const whole_copy& each : message.whole_copies) {
+        if (each.shard >= message.shards) {
+            refuse("keyspace_copies.whole_copies", fmt::format("a shard below {}", message.shards),
+                   each.shard);
+        }
+    }
 }
 
 void check(const field_schema& message, const limits& /*bounds*/) {

@@ -58,35 +58,6 @@ bool holder_record::is_up_to_date() const {
            row->holdings == own();
 }
 
-std::vector<node_id> holder_record::at_start(std::uint64_t keyspace, std::uint32_t shard) const {
-    std::vector<node_id> found;
-    for (const codec::list_row& each : first_rows_) {
-        if (each.claim != 0 && may_hold(each, keyspace, shard)) {
-            found.push_back(node_id(each.node));
-        }
-    }
-    return found;
-}
-
-[[gnu::cold]] void holder_record::record_start() {
-    for (const auto& [node, row] : members_.rows()) {
-        first_formers_.emplace_back(node, row.former_incarnation);
-    }
-}
-
-bool holder_record::is_newly_emptied(node_id node) const noexcept {
-    const auto row = members_.rows().find(node);
-    return !first_formers_.empty() && row != members_.rows().end() &&
-           std::ranges::count(first_formers_, std::pair(node, row->second.former_incarnation)) == 0;
-}
-
-void holder_record::adopt(const codec::raft_member_list& list) {
-    if (list_.number == 0) {
-        first_rows_ = list.rows;
-    }
-    list_ = list;
-}
-
 std::vector<node_id> holder_record::of(std::uint64_t keyspace, std::uint32_t shard) const {
     std::vector<node_id> found;
     if (list_.number != 0) {

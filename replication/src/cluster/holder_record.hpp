@@ -53,20 +53,11 @@ public:
 
     // --- All nodes.
 
-    void adopt(const codec::raft_member_list& list);
+    void adopt(const codec::raft_member_list& list) { list_ = list; }
 
     /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
     /// never heard of are included.
     [[nodiscard]] std::vector<node_id> of(std::uint64_t keyspace, std::uint32_t shard) const;
-
-    /// Returns the nodes that named the shard in the first Raft-managed list that this process has adopted, ascending.
-    [[nodiscard]] std::vector<node_id> at_start(std::uint64_t keyspace, std::uint32_t shard) const;
-
-    /// Must be called once the members are read from the disk, and before the first link.
-    void record_start();
-
-    /// False if the node's last loss of data, if any, was already known at record_start(); also before that call.
-    [[nodiscard]] bool is_newly_emptied(node_id node) const noexcept;
 
 private:
     /// The claim of a process that has not called renew(). It accepts an equal row of an earlier process.
@@ -78,9 +69,6 @@ private:
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;
-    std::vector<codec::list_row> first_rows_;
-    /// Each node's codec::member::former_incarnation at record_start().
-    std::vector<std::pair<node_id, std::uint64_t>> first_formers_;
 };
 
 } // namespace phoenix::replication

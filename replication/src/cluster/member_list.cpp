@@ -55,11 +55,6 @@ void join(codec::member& known, const codec::member& row) {
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
     const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
-    const std::uint64_t replaced = known.first_incarnation != row.first_incarnation
-                                       ? std::min(known.first_incarnation, row.first_incarnation)
-                                       : 0;
-    const std::uint64_t former_incarnation =
-        std::max({known.former_incarnation, row.former_incarnation, replaced});
     const std::uint64_t ban = std::max(known.ban, row.ban);
     const codec::member_standing standing{std::max(known.standing.step, row.standing.step),
                                           std::max(known.standing.listing, row.standing.listing)};
@@ -78,7 +73,6 @@ void join(codec::member& known, const codec::member& row) {
     known.zone = zone;
     known.exclusion = exclusion;
     known.first_incarnation = first_incarnation;
-    known.former_incarnation = former_incarnation;
     known.ban = ban;
     known.standing = standing;
     known.caught_up = caught_up;

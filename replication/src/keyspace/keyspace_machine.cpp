@@ -52,6 +52,9 @@ keyspace_machine::keyspace_machine(service_state& shared, const keyspace_options
 
 void keyspace_machine::reassign(net::monotonic_time now) {
     is_census_due_ = true;
+    if (space_.view == 0) {
+        space_.record.load();
+    }
     for (const node_id node : shared().members) {
         if (shared().has_started && !space_.zones.empty() && node != shared().self.node &&
             !std::ranges::binary_search(members_, node)) {
@@ -204,6 +207,12 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
         wake(each.shard);
         slots_[each.shard].shard.receive(now, link, each);
     }
+    for (const codec::whole_copy& each : message.whole_copies) {
+        if (space_.record.merge(each)) {
+            wake(each.shard);
+            slots_[each.shard].shard.review();
+        }
+    }
     if (message.view == 0) {
         return;
     }
@@ -212,6 +221,10 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
     if (message.answer != from.answer && message.answer <= from.asked) {
         from.answer = message.answer;
         from.list = message.list;
+        is_census_due_ = true;
+    }
+    if (message.stored != from.stored && message.stored <= from.asked) {
+        from.stored = message.stored;
         is_census_due_ = true;
     }
     if (from.view != message.view || from.is_leaving != message.is_leaving) {
@@ -256,6 +269,7 @@ void keyspace_machine::abandon_own_requests() noexcept {
 void keyspace_machine::attach_disk() {
     if (shard_log* const log = shared().node.log) {
         log->add_keyspace(id(), {options().name, options().shards, options().factor > 1, options().is_cache});
+        log->on_whole_marks_saved([&shared = space_.shared] { shared.request_tick(); });
     } else if (shared().node.loop != nullptr && options().factor == 1 && !options().is_cache) {
         throw_error(
             errc::invalid_options,
@@ -354,7 +368,8 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
             wake(shard);
         }
     }
-    if (has_changed || !outgoing_.empty() || space_.is_question_due || is_answer_due_) {
+    if (has_changed || !outgoing_.empty() || space_.is_question_due || space_.is_record_due ||
+        is_answer_due_) {
         send_announcements(out);
     }
     PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
@@ -384,6 +399,7 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
 }
 
 void keyspace_machine::send_announcements(protocol_output& out) {
+    is_answer_due_ = false;
     for (auto& [link, peer] : links_) {
         if (!peer.has_keyspace) {
             if (!std::exchange(peer.is_greeted, true)) {
@@ -393,12 +409,21 @@ void keyspace_machine::send_announcements(protocol_output& out) {
             continue;
         }
         std::span<const codec::announced_copy> rest = outgoing_[link];
-        while (!rest.empty() || peer.announced_view != space_.view ||
-               peer.announced_leaving != shared().is_leaving || peer.asked != space_.question ||
-               peer.answered != peer.question) {
+        // The entries of other nodes cause no call of their own, or each change would cost a message on every link.
+        const std::vector<codec::whole_copy> changed = space_.record.take_changes(peer.record_sent);
+        std::span<const codec::whole_copy> entries = changed;
+        const std::uint64_t stored = space_.record.is_stored() ? peer.question : peer.announced_stored;
+        is_answer_due_ = is_answer_due_ || stored != peer.question;
+        while (!rest.empty() || !entries.empty() || peer.announced_stored != stored ||
+               peer.announced_view != space_.view || peer.announced_leaving != shared().is_leaving ||
+               peer.asked != space_.question || peer.answered != peer.question) {
             const auto page = rest.first(std::min(rest.size(), codec::keyspace_copies::page_size));
             rest = rest.subspan(page.size());
-            peer.announced_view = rest.empty() ? space_.view : 0;
+            const auto record =
+                entries.first(std::min(entries.size(), codec::keyspace_copies::page_size - page.size()));
+            entries = entries.subspan(record.size());
+            peer.announced_view = rest.empty() && entries.empty() ? space_.view : 0;
+            peer.announced_stored = stored;
             peer.announced_leaving = shared().is_leaving;
             peer.asked = space_.question;
             peer.answered = peer.question;
@@ -410,15 +435,17 @@ void keyspace_machine::send_announcements(protocol_output& out) {
                                                                 peer.announced_leaving,
                                                                 peer.asked,
                                                                 peer.answered,
-                                                                shared().node.members->number()}));
+                                                                shared().node.members->number(),
+                                                                stored,
+                                                                {record.begin(), record.end()}}));
         }
     }
     outgoing_.clear();
-    space_.is_question_due = is_answer_due_ = false;
+    space_.is_question_due = space_.is_record_due = false;
 }
 
 net::monotonic_time keyspace_machine::next_tick() const noexcept {
-    if (is_census_due_ || !woken_.empty()) {
+    if (is_census_due_ || !woken_.empty() || (is_answer_due_ && space_.record.is_stored())) {
         return at_once;
     }
     net::monotonic_time next = timers_.empty() ? net::no_deadline : timers_.begin()->first;
@@ -453,8 +480,8 @@ keyspace_inventory keyspace_machine::take_inventory(const inventory_query& query
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);
         found.shards.push_back(
-            {.is_held =
-                 std::ranges::binary_search(own.holders(), query.node) || own.is_given_up_with(query.node),
+            {.is_held = std::ranges::binary_search(own.holders(), query.node) ||
+                        space_.record.is_keeper(number, query.node),
              .vouches = own.quorum() != nullptr && own.quorum()->vouches(),
              .counted = own.quorum() != nullptr ? own.quorum()->counted() : std::vector<node_id>(),
              .would_be_replica = std::ranges::binary_search(assigned[number], shared().self.node)});

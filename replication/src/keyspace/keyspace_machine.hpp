@@ -134,7 +134,7 @@ private:
     announcements outgoing_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;
-    /// True if a peer has asked a question since the last tick.
+    /// True if a peer has asked a question since the last tick, or waits for this node's disk.
     bool is_answer_due_ = false;
 };
 

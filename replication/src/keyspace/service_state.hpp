@@ -10,6 +10,7 @@
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/large_bodies.hpp"
 #include "keyspace/shard_settings.hpp"
+#include "keyspace/whole_copies.hpp"
 #include "raft/group/apply_budget.hpp"
 #include "transport/rpc_service.hpp"
 
@@ -98,6 +99,11 @@ struct keyspace_link {
     /// The peer's last question, and this node's last answer.
     std::uint64_t question = 0;
     std::uint64_t answered = 0;
+    /// The last value of codec::keyspace_copies::stored in each direction.
+    std::uint64_t stored = 0;
+    std::uint64_t announced_stored = 0;
+    /// See whole_copies::take_changes().
+    std::uint64_t record_sent = 0;
     /// True if the peer has other options for this keyspace. Its announcements are then ignored.
     bool is_mismatched = false;
     /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until it
@@ -138,8 +144,9 @@ struct keyspace_state {
     /// have announced no view at all.
     std::vector<node_id> awaited = {};
     std::vector<node_id> unreachable = {};
-    /// True if the node's disk had a copy of some shard that had been open.
-    bool was_on_disk = false;
+    whole_copies record{shared.node, id, options.shards};
+    /// True if this node's own entries in `record` have changed in this tick.
+    bool is_record_due = false;
     /// The number of shards that are receiving their first data; at most keyspace_tuning::moves_max.
     std::size_t moves = 0;
     /// The steps that listings may still take in this tick. The shards share them, since a listing asks many at once.

@@ -45,6 +45,12 @@ std::vector<node_id> shard_quorum::counted() const {
     return found;
 }
 
+bool shard_quorum::may_any_confirm() const noexcept {
+    return std::ranges::any_of(copy_.members().rows(), [](const auto& each) {
+        return detail::standing_of(each.second.standing) == standing::confirming;
+    });
+}
+
 const shard_peer* shard_quorum::find_peer(node_id node) const {
     for (const auto& [link, channel] : copy_.channels()) {
         if (channel.peer == crdt::replica_id{node, copy_.data().progress().incarnation_of(node)}) {
@@ -154,7 +160,7 @@ void shard_quorum::restart() noexcept {
     round_.reset();
 }
 
-void shard_quorum::advance(net::monotonic_time now) {
+void shard_quorum::advance(net::monotonic_time now, bool is_remembered) {
     if (const std::uint64_t step = entry_of(self()).step;
         standing_of(self()) == standing::none || standing_of(self()) == standing::retiring) {
         copy_.set_standing(self(), {.step = (step + 3) / 4 * 4 + 1});
@@ -182,7 +188,7 @@ void shard_quorum::advance(net::monotonic_time now) {
         return !has_answered(node) ? answer::none : is_open(node) ? answer::open : answer::closed;
     };
     if (!round_->collected) {
-        if (has_answered(self()) &&
+        if (is_remembered && has_answered(self()) &&
             is_enough(heard, now - round_->began >= space_.shared.options.load_timeout)) {
             end_first_round();
         }

@@ -71,7 +71,8 @@ public:
     void restart() noexcept;
 
     /// Takes the next step of enrolling and retiring. Precondition: this node is a replica, and its copy is open.
-    void advance(net::monotonic_time now);
+    /// The copy does not finish enrolling unless the shard `is_remembered` by the members.
+    void advance(net::monotonic_time now, bool is_remembered);
 
     /// True while each tick must call advance().
     [[nodiscard]] bool is_busy() const noexcept { return is_busy_; }
@@ -85,6 +86,8 @@ public:
     [[nodiscard]] bool may_confirm(node_id node) const noexcept {
         return standing_of(node) == standing::confirming;
     }
+
+    [[nodiscard]] bool may_any_confirm() const noexcept;
 
     /// Ascending.
     [[nodiscard]] std::vector<node_id> counted() const;

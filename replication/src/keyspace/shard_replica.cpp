@@ -49,7 +49,7 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 //   only until the load timeout. If the other copies with such a write are cut off, a majority read can miss it.
 // - *After a move*, the new copy has nothing. It needs the answers of a quorum, or of all holders
 //   (shard_quorum::may_open). In the second case, it opens with whatever has survived. If no whole copy has, it stays
-//   closed until that loss is accepted (loss_watch.hpp). It waits without a limit, unless the keyspace is a cache
+//   closed until that loss is accepted (whole_copies.hpp). It waits without a limit, unless the keyspace is a cache
 //   (keyspace_options::is_cache).
 // - *After an emptied or damaged disk*, or a restart without a disk, it needs the same. This copy may have confirmed
 //   writes that it has lost. If it opened at once, it could complete a majority in which no copy has them.
@@ -142,18 +142,55 @@ bool shard_replica::may_finish_loading() {
         return true;
     }
     return quorum_->may_open(is_late) &&
-           (space_.options.is_cache || is_whole() || losses_.has_whole_peer() || may_begin_anew(is_late));
+           (space_.options.is_cache || is_whole() || has_whole_peer() || may_begin_anew());
 }
 
-bool shard_replica::may_begin_anew(bool is_late) {
-    // With a Raft-managed list, the census has heard only the holders, and these may all have lost their memory. A new
-    // keyspace must not wait for an absent member, but a node that has held the shard before has reason to.
-    const auto has_held_shard = [this] {
-        return std::ranges::binary_search(space_.shared.node.placed->holders().at_start(space_.id, number_),
-                                          space_.shared.self.node);
+bool shard_replica::may_begin_anew() {
+    // With a Raft-managed list, the census has heard only the holders, and these may all have lost their memory. But a
+    // majority has stored the record before the shard confirmed anything, and the answers must overlap that majority.
+    std::vector<node_id> heard;
+    std::ranges::set_difference(space_.shared.members, space_.unreachable, std::back_inserter(heard));
+    return find_keeper() == 0 && space_.shared.node.members->find_sole_holders(heard).empty() &&
+           quorum_->has_heard_all_peers();
+}
+
+bool shard_replica::is_remembered() {
+    filled& own = std::get<filled>(life_);
+    // A node that is alone has nobody to tell, and makes no entry that could hide an earlier one.
+    if (space_.options.is_cache || own.may_replace_lost_copy || quorum_->may_any_confirm()) {
+        return true;
+    }
+    if (!own.is_whole || !space_.record.is_keeper(number_, space_.shared.self.node)) {
+        return false;
+    }
+    own.entry_question = own.entry_question != 0 ? own.entry_question : space_.ask();
+    // The whole copy stands for this node's own entry, which a restart would make again.
+    const auto has_stored = [&](node_id node) {
+        return node == space_.shared.self.node || std::ranges::any_of(peers_, [&](const auto& each) {
+                   return each.second.node == node &&
+                          space_.links.at(each.first).stored >= own.entry_question;
+               });
     };
-    return (space_.unreachable.empty() || (is_late && !has_held_shard())) && quorum_->has_heard_all_peers() &&
-           losses_.missed_node() == 0;
+    return 2 * std::ranges::count_if(space_.shared.members, has_stored) > std::ssize(space_.shared.members);
+}
+
+node_id shard_replica::find_keeper() const {
+    const service_state& shared = space_.shared;
+    // Until a restore is complete, the backup replaces a lost copy.
+    if (space_.options.is_cache || shared.node.reads_backup()) {
+        return 0;
+    }
+    // No other member could accept the loss of an only member. It starts only from an intact or repaired directory.
+    const bool is_alone = shared.members.size() == 1 && shared.members.front() == shared.self.node;
+    return space_.record.find_keeper(number_, is_alone && !is_damaged() ? shared.self.node : node_id());
+}
+
+bool shard_replica::has_whole_peer() const noexcept {
+    return std::ranges::any_of(peers_, [](const auto& each) { return each.second.theirs.is_whole; });
+}
+
+bool shard_replica::is_damaged() const noexcept {
+    return copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->is_damaged();
 }
 
 bool shard_replica::is_whole() const noexcept {
@@ -162,15 +199,21 @@ bool shard_replica::is_whole() const noexcept {
 }
 
 node_id shard_replica::lost_with() const {
-    if (space_.options.is_cache || stage() == copy_stage::loaded || !servers_.empty() || is_whole() ||
-        losses_.has_whole_peer()) {
-        return 0;
-    }
-    const node_id missed = losses_.missed_node();
-    return missed != 0 && absent_holders().empty() ? missed : node_id();
+    // An entry can overtake the announcement of its copy, by way of a third node.
+    const auto may_announce = [this](const auto& each) {
+        const keyspace_link& link = space_.links.at(each.first);
+        return each.second.node == missed_ && link.view != 0 && link.answer < missed_question_;
+    };
+    const bool is_lost = missed_ != 0 && stage() != copy_stage::loaded && servers_.empty() &&
+                         std::ranges::none_of(peers_, may_announce) && absent_holders().empty();
+    return is_lost ? missed_ : node_id();
 }
 
-void shard_replica::watch_for_loss() {
+void shard_replica::update_wholeness(net::monotonic_time now) {
+    if (is<filled>() && std::get<filled>(life_).may_replace_lost_copy && !has_whole_peer() &&
+        find_keeper() != 0) {
+        close(now);
+    }
     if (stage() == copy_stage::loaded) {
         filled& own = std::get<filled>(life_);
         own.may_replace_lost_copy =
@@ -185,14 +228,34 @@ void shard_replica::watch_for_loss() {
             own.opening = disk->save();
         }
         const bool is_stored = disk == nullptr || (own.opening && disk->has_saved(*own.opening));
-        own.is_whole =
-            own.is_whole || (!own.may_replace_lost_copy && (is_stored || losses_.missed_node() != 0));
+        own.is_whole = own.is_whole || (!own.may_replace_lost_copy && (is_stored || find_keeper() != 0));
         has_reported_loss_ = false;
     }
-    using enum loss_watch::own_copy;
-    const bool is_damaged =
-        copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->is_damaged();
-    losses_.update(is_whole() ? whole : stage() == copy_stage::loaded ? open : is_damaged ? damaged : closed);
+}
+
+void shard_replica::update_record() {
+    // A fenced process would undo the entries of its successor.
+    if (space_.shared.node.is_fenced()) {
+        return;
+    }
+    const auto has_taken_over = [this](const auto& each) {
+        const shard_peer& peer = each.second;
+        return peer.theirs.is_whole && peer.is_loaded_replica() &&
+               space_.record.is_keeper(number_, peer.node);
+    };
+    // A damaged copy may have been whole, and the same damage may have erased the record.
+    if (!space_.options.is_cache && (is_whole() || is_damaged())) {
+        space_.is_record_due = space_.record.set_own(number_, true) || space_.is_record_due;
+    } else if (is<no_copy>() && space_.shared.has_started && std::ranges::any_of(peers_, has_taken_over)) {
+        space_.is_record_due = space_.record.set_own(number_, false) || space_.is_record_due;
+    }
+}
+
+void shard_replica::watch_for_loss() {
+    const node_id missed = is_whole() || has_whole_peer() ? node_id() : find_keeper();
+    if (std::exchange(missed_, missed) != missed && missed != 0) {
+        missed_question_ = space_.ask();
+    }
     if (const node_id node = is_replica_ && !has_reported_loss_ ? lost_with() : node_id()) {
         has_reported_loss_ = true;
         log(net::log_level::error, "shard_lost", "this copy stays closed; " + advice_on_loss(node));
@@ -260,9 +323,6 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
         peers_.at(link).has_data()) {
         close(now);
     }
-    if (is<filled>() && std::get<filled>(life_).may_replace_lost_copy && theirs.missed_node != 0) {
-        close(now);
-    }
     if (theirs.serves) {
         servers_.insert(link);
     } else {
@@ -313,6 +373,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     }
     // A sync causes no review.
     if (needs_review_ || (!is_whole() && !peers_.empty() && counts_here())) {
+        update_wholeness(now);
+        update_record();
         watch_for_loss();
     }
     net::monotonic_time due = net::no_deadline;
@@ -334,7 +396,6 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     }
     const codec::announced_copy before = std::exchange(announced_, describe());
     announced_.is_whole = is_whole();
-    losses_.describe(announced_);
     const bool has_changed = before != announced_;
     if (std::exchange(needs_review_, has_changed) || has_changed) {
         announce(outgoing);
@@ -353,7 +414,7 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
     update_channels(now);
     if (counts_here()) {
         const std::uint64_t changes = copy_->members().changes().count();
-        quorum_->advance(now);
+        quorum_->advance(now, is_remembered());
         has_new_standing_ = copy_->members().changes().count() != changes;
         bool& is_alone = std::get<filled>(life_).has_opened_alone;
         is_alone = is_alone && quorum_->counted().size() <= 1;
@@ -402,7 +463,6 @@ void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shar
     const bool was_open = copy_->data().disk()->is_filled();
     life_ =
         filled{.intact_with = was_open ? std::optional(batch_vector()) : std::nullopt, .is_whole = was_open};
-    space_.was_on_disk = space_.was_on_disk || was_open;
     restored_ = copy_->data().delta().joined();
 }
 

@@ -12,7 +12,6 @@
 #pragma once
 
 #include "cluster/identity_watch.hpp"
-#include "keyspace/loss_watch.hpp"
 #include "keyspace/service_state.hpp"
 #include "keyspace/shard_copy.hpp"
 #include "keyspace/shard_peer.hpp"
@@ -86,11 +85,6 @@ public:
     /// See shard_status::lost_with.
     [[nodiscard]] node_id lost_with() const;
 
-    /// True if a ban of this node would make the shard begin without its lost copy.
-    [[nodiscard]] bool is_given_up_with(node_id node) const noexcept {
-        return losses_.is_given_up_with(node);
-    }
-
     /// True if this node is a replica, and has loaded.
     [[nodiscard]] bool counts_here() const noexcept {
         return is_replica_ && stage() == codec::copy_stage::loaded;
@@ -124,9 +118,10 @@ public:
         return stage() == codec::copy_stage::empty && find_source() == nullptr;
     }
 
-    /// True if this node is a replica, or has a copy that the replicas have not taken over.
+    /// True if this node is a replica, or has or has lost a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
-        return is_replica_ || is<erasing>() || stage() != codec::copy_stage::absent;
+        return is_replica_ || is<erasing>() || stage() != codec::copy_stage::absent ||
+               space_.record.is_keeper(number_, space_.shared.self.node);
     }
 
     [[nodiscard]] shard_status status() const;
@@ -160,10 +155,12 @@ private:
         std::optional<batch_vector> intact_with = {};
         /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
         bool has_opened_alone = false;
-        /// True from such an opening until all other members have announced whether they miss an earlier copy.
+        /// True from such an opening until all other members have announced whether there was an earlier copy.
         bool may_replace_lost_copy = false;
-        /// See loss_watch.hpp.
+        /// See whole_copies.hpp.
         bool is_whole = false;
+        /// The question that has followed this copy's entry in the record of whole copies; 0 until it is needed.
+        std::uint64_t entry_question = 0;
         /// The position from which on the disk shows that the copy has been open.
         std::optional<persistence::position> opening = {};
         /// Set while the copy refuses writes, because this node is about to drop it.
@@ -220,8 +217,14 @@ private:
     void watch_identity(net::monotonic_time now);
     /// True if the copy is counted, has been open before, and has lost none of its batches since.
     [[nodiscard]] bool is_intact() const;
-    /// True if no member knows of a whole copy that is lost. Precondition: this node sees none.
-    [[nodiscard]] bool may_begin_anew(bool is_late);
+    /// True if the shard is known to have no keeper (whole_copies.hpp).
+    [[nodiscard]] bool may_begin_anew();
+    /// True if a later may_begin_anew() on any node would find a keeper. Precondition: the copy is open.
+    [[nodiscard]] bool is_remembered();
+    /// Returns a keeper whose copy no empty one may replace; 0 if there is none.
+    [[nodiscard]] node_id find_keeper() const;
+    [[nodiscard]] bool has_whole_peer() const noexcept;
+    [[nodiscard]] bool is_damaged() const noexcept;
     [[nodiscard]] bool has_restored_batches(link_id link) const;
     /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
     void forget_restored_batches();
@@ -229,6 +232,8 @@ private:
     void close(net::monotonic_time now);
     void end_loading();
     void warn_of_absent_holders();
+    void update_wholeness(net::monotonic_time now);
+    void update_record();
     void watch_for_loss();
     void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
@@ -260,7 +265,9 @@ private:
     bool is_replica_ = false;
     shard_peers peers_;
     std::set<link_id> servers_;
-    loss_watch losses_{space_, number_, peers_, replicas_};
+    /// A keeper, while no whole copy is in sight, and the question that has followed this finding; otherwise 0.
+    node_id missed_ = 0;
+    std::uint64_t missed_question_ = 0;
     /// The result of describe() at the last announce().
     codec::announced_copy announced_;
     bool needs_review_ = true;

@@ -24,6 +24,8 @@ struct shard_settings {
     std::function<bool()> is_fenced = {};
     /// True while the node restores a backup, and so serves no shard.
     std::function<bool()> is_restoring = {};
+    /// See restoration::reads_backup().
+    std::function<bool()> reads_backup = {};
     std::function<bool()> has_unsent_frames = {};
     /// Must be called when protocol::bulk_window() has grown.
     std::function<void()> update_windows = {};

@@ -235,7 +235,6 @@ net::task<> node_impl::run() {
     if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
         members_.merge({.node = self().node, .first_incarnation = self().incarnation});
     }
-    placed_.holders().record_start();
     if (!is_non_member_) {
         shard_.life().begin(loop_.now());
     }
@@ -1189,6 +1188,7 @@ shard_settings node_impl::shard_settings_of(const node_options& options) {
             .log = log_.get(),
             .is_fenced = std::bind_front(&node_impl::is_fenced, this),
             .is_restoring = [this] { return restore_.is_pending(); },
+            .reads_backup = [this] { return restore_.reads_backup(); },
             .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
             .update_windows = [this] { protocols_.update_windows(); },
             .spawn = std::bind_front(&node_impl::spawn, this)};

@@ -9,6 +9,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -59,9 +60,21 @@ net::task<> repair_objects() {
 
 /// Four nodes with a filled keyspace.
 struct losing_lab : removal_lab {
+    losing_lab() = default;
+
     losing_lab(member_kind kind, std::uint32_t copies, bool keeps_data, bool caches = false) {
-        factor = copies;
         is_cache = caches;
+        add_hosts(kind, copies, keeps_data);
+        restart_all();
+        if (has_raft) {
+            BOOST_TEST_REQUIRE(await(at(1), list_of(at(1)).bootstrap()).is_ok());
+            world.run_for(4s);
+        }
+        BOOST_TEST_REQUIRE(write_all() == losable_keys);
+    }
+
+    void add_hosts(member_kind kind, std::uint32_t copies, bool keeps_data) {
+        factor = copies;
         has_raft = kind == member_kind::raft;
         while (nodes().size() < 4) {
             test_node& added = add_host(has_raft ? disk : no_service);
@@ -70,12 +83,20 @@ struct losing_lab : removal_lab {
             added.options.members = kind == member_kind::configured ? ids{1, 2, 3, 4} : ids();
             world.kill(added.machine());
         }
-        restart_all();
-        if (has_raft) {
-            BOOST_TEST_REQUIRE(await(at(1), list_of(at(1)).bootstrap()).is_ok());
-            world.run_for(4s);
+    }
+
+    /// Opens a second keyspace on these running nodes, now and after each restart.
+    void add_keyspace(std::initializer_list<std::size_t> on, std::uint32_t shards, std::uint32_t copies = 1) {
+        for (const std::size_t id : on) {
+            const auto open = [this, id, shards, copies](node& self) {
+                second[id] = &self.open_keyspace({.name = "second", .shards = shards, .factor = copies});
+            };
+            open(*at(id));
+            at(id).on_start = [open, before = at(id).on_start](node& self) {
+                before(self);
+                open(self);
+            };
         }
-        BOOST_TEST_REQUIRE(write_all() == losable_keys);
     }
 
     void restart_all() {
@@ -199,6 +220,8 @@ struct losing_lab : removal_lab {
         }
         emptied.options.directory += emptied.options.directory.empty() ? "" : "-new";
     }
+
+    std::map<std::size_t, keyspace*> second;
 };
 
 constexpr member_kind member_kinds[] = {member_kind::gossiped, member_kind::configured, member_kind::raft};
@@ -257,6 +280,132 @@ BOOST_AUTO_TEST_CASE(keys_fail_after_their_only_disk_was_replaced) {
             BOOST_TEST(here.read_all(1).found == losable_keys);
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(nodes_without_any_shard_of_a_keyspace_remember_it_across_a_restart_of_all) {
+    for (const member_kind kind : member_kinds) {
+        BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind));
+        losing_lab here(kind, 2, true);
+        here.add_keyspace({1, 2, 3, 4}, 1);
+        here.world.run_for(3s);
+        const node_id holder = here.second[1]->status(0).replicas.at(0);
+        here.switch_off({1, 2, 3, 4});
+        here.empty_directory(here[holder]);
+        here.restart_all();
+        for (const auto& [id, space] : here.second) {
+            BOOST_TEST((space->status().unavailable == 1U && space->status(0).lost_with == holder));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_lost_shard_that_has_moved_to_a_new_member_stays_lost_across_a_restart_of_all) {
+    for (const member_kind kind : {member_kind::gossiped, member_kind::raft}) {
+        BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind));
+        losing_lab here(kind, 1, true);
+        here.switch_off({4});
+        here.start_empty(here[4]);
+        const int lost = here.expect_loss();
+        here.add_fifth_node();
+        here.restart_all();
+        BOOST_TEST(here.expect_loss() == lost);
+        here.accept_loss(lost);
+        here.restart_all();
+        BOOST_TEST(here.read_all(5).found == losable_keys);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(keys_fail_if_all_nodes_restart_and_the_journals_of_their_replicas_are_gone) {
+    for (const bool damages_all : {false, true}) {
+        BOOST_TEST_INFO_SCOPE("damages_all " << damages_all);
+        losing_lab here(member_kind::gossiped, 2, true);
+        here.add_keyspace({1, 2, 3, 4}, 1, 2);
+        here.world.run_for(3s);
+        const ids damaged = damages_all ? ids{1, 2, 3, 4} : here.second[1]->status(0).replicas;
+        here.switch_off({1, 2, 3, 4});
+        for (const node_id id : damaged) {
+            for (const net::sim::stored_file& file : here.world.list_files(here.machine(id), "/objects")) {
+                if (file.path.find("segment-") != std::string::npos) {
+                    here.world.damage_file(here.machine(id), {file.path});
+                }
+            }
+        }
+        here.restart_all();
+        BOOST_TEST_REQUIRE(has_logged(here[damaged.front()], "data_damaged"));
+        BOOST_TEST(here.read_all(2).missing == 0);
+        BOOST_TEST(here.second[1]->status().unavailable == 1U);
+        BOOST_TEST(std::ranges::count(damaged, here.second[1]->status(0).lost_with) == 1);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_crash_during_the_first_start_is_no_loss) {
+    for (net::nanoseconds delay = 372us; delay < 1s; delay *= 2) {
+        BOOST_TEST_INFO_SCOPE("the disk hangs after " << delay.count() << " ns");
+        losing_lab here;
+        here.add_hosts(member_kind::gossiped, 1, true);
+        for (const std::size_t id : {1, 2, 3}) {
+            here.world.start(here.machine(id));
+        }
+        here.world.run_for(1s);
+        here.world.start(here.machine(4));
+        here.world.run_for(delay);
+        here.world.stall_disk(here.machine(4), 5s);
+        here.world.run_for(4s);
+        here.world.lose_power(here.machine(4));
+        here.restart_all();
+        here.expect_recovery();
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_crash_of_a_formerly_emptied_node_while_a_keyspace_opens_is_no_loss) {
+    for (const member_kind kind : {member_kind::gossiped, member_kind::raft}) {
+        BOOST_TEST_INFO_SCOPE("kind of list " << static_cast<int>(kind));
+        losing_lab here(kind, 2, true);
+        here.switch_off({4});
+        here.start_empty(here[4]);
+        here.world.stall_disk(here.machine(4), 6s);
+        here.add_keyspace({1, 2, 3, 4}, 16);
+        here.world.run_for(5s);
+        here.world.lose_power(here.machine(4));
+        here.restart_all();
+        BOOST_TEST(here.second[1]->status().unavailable == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_shard_begins_only_once_half_of_the_members_have_said_that_it_is_new) {
+    losing_lab here(member_kind::raft, 2, true);
+    here.switch_off({4});
+    here.add_keyspace({1}, 16);
+    here.world.run_for(15s);
+    BOOST_TEST(here.second[1]->status().unavailable == 16U);
+    here.add_keyspace({2, 3}, 16);
+    here.world.run_for(2s);
+    const keyspace_status status = here.second[1]->status();
+    BOOST_TEST((status.holding > 0U && status.loading == 0U));
+}
+
+BOOST_AUTO_TEST_CASE(a_new_shard_confirms_nothing_until_a_majority_has_stored_that_it_exists) {
+    losing_lab here(member_kind::gossiped, 2, true);
+    here.world.stall_disk(here.machine(3), 6s);
+    here.world.stall_disk(here.machine(4), 1min);
+    here.add_keyspace({1, 2, 3, 4}, 16);
+    here.world.run_for(5s);
+    BOOST_TEST(here.second[1]->status().holding == 0U);
+    here.world.run_for(3s);
+    const keyspace_status status = here.second[1]->status();
+    BOOST_TEST((status.holding > 0U && status.loading == 0U));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_handed_a_shard_over_is_not_named_for_its_loss) {
+    losing_lab here(member_kind::gossiped, 1, true);
+    here.add_fifth_node();
+    here.switch_off({1, 2, 3, 4, 5});
+    here.empty_directory(here[5]);
+    here.restart_all();
+    for (std::uint32_t shard = 0; shard < 16; ++shard) {
+        const shard_status status = here.placed(2)->space.status(shard);
+        BOOST_TEST(status.lost_with == (status.replicas == ids{5} ? 5U : 0U));
+    }
+    here.accept_loss(here.expect_loss());
 }
 
 BOOST_AUTO_TEST_CASE(keys_fail_if_all_their_copies_are_damaged) {

@@ -77,6 +77,9 @@ public:
     /// True while the node must serve nothing.
     [[nodiscard]] bool is_pending() const noexcept { return stage_ != stage::complete; }
 
+    /// True while no node is known to have completed the restore, so that an empty copy opens with the saved objects.
+    [[nodiscard]] bool reads_backup() const noexcept { return stage_ == stage::loading; }
+
     /// Throws errc::stopping.
     [[nodiscard]] net::task<> until_complete();
 

@@ -25,7 +25,7 @@ static_assert(sizeof(copy_tag) == 24 && std::has_unique_object_representations_v
 
 constexpr std::uint32_t placed_kinds = 0x100;
 constexpr auto manifest_kind = record_kind{0x4D414E49};
-constexpr std::uint64_t manifest_format = 1;
+constexpr std::uint64_t manifest_format = 2;
 /// The file has its record twice, in different blocks of this size.
 constexpr std::size_t manifest_block_bytes = 4096;
 
@@ -176,6 +176,15 @@ std::vector<std::byte> manifest::encode() const {
         out.write_raw(std::as_bytes(std::span(&copy.tag, 1)));
         out.write_varint(copy.snapshot_id);
     }
+    out.write_varint(whole_marks.size());
+    for (const auto& [key, mark] : whole_marks) {
+        out.write_fixed64(key.first.keyspace);
+        out.write_varint(key.first.shards);
+        out.write_varint(key.first.number);
+        out.write_varint(key.second);
+        out.write_varint(mark.first_incarnation);
+        out.write_varint(mark.step);
+    }
     for (const std::uint64_t space : unreplicated) {
         out.write_fixed64(space);
     }
@@ -200,6 +209,14 @@ std::vector<std::byte> manifest::encode() const {
     for (std::uint64_t left = in.read_varint(); left > 0; --left) {
         const copy_tag tag = tag_at(in.read_raw(sizeof(copy_tag)));
         found.copies[tag.copy] = {tag, in.read_varint()};
+    }
+    for (std::uint64_t left = in.read_varint(); left > 0; --left) {
+        shard_id shard{in.read_fixed64()};
+        shard.shards = static_cast<std::uint32_t>(in.read_varint());
+        shard.number = static_cast<std::uint32_t>(in.read_varint());
+        whole_mark& mark = found.whole_marks[{shard, node_id(in.read_varint())}];
+        mark.first_incarnation = in.read_varint();
+        mark.step = static_cast<std::uint32_t>(in.read_varint());
     }
     while (in.remaining() > 0) {
         found.unreplicated.insert(in.read_fixed64());

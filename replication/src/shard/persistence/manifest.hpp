@@ -11,6 +11,7 @@
 // docs/internals/files.md describes the format.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/detail/storage/record.hpp>
@@ -24,6 +25,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -89,6 +91,16 @@ struct stored_copy {
     [[nodiscard]] std::uint64_t next_record() const noexcept { return head ? head->next_record : 1; }
 };
 
+/// The value of an entry in the record of whole copies; see codec::whole_copy.
+struct whole_mark {
+    std::uint64_t first_incarnation = 0;
+    std::uint32_t step = 0;
+
+    friend auto operator<=>(const whole_mark&, const whole_mark&) = default;
+};
+
+using whole_mark_map = std::map<std::pair<shard_id, node_id>, whole_mark>;
+
 struct manifest {
     /// No copy needs a record before this one.
     std::uint64_t first_record = 1;
@@ -100,6 +112,8 @@ struct manifest {
     std::set<std::uint64_t> unreplicated;
     /// The copies, by number.
     std::map<std::uint64_t, stored_copy> copies;
+    /// The whole copies on all nodes. They are not in the journal, whose damage they must outlast.
+    whole_mark_map whole_marks;
 
     // --- The findings of read_manifest().
 

@@ -83,6 +83,7 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     found_.first_record = stored_.first_record;
     found_.next_copy = stored_.unused_copy();
     found_.leftovers = std::move(stored_.leftovers);
+    found_.whole_marks = std::move(stored_.whole_marks);
     found_.has_lost_manifest = stored_.is_lost;
     found_.has_manifest = stored_.has_file || stored_.is_lost;
     co_return std::move(found_);

@@ -71,10 +71,11 @@ struct recovered_shard {
 struct recovered_data {
     journal_content journal;
     std::map<shard_id, recovered_shard> shards;
-    /// These three have the meanings of the fields of `manifest`.
+    /// These four have the meanings of the fields of `manifest`.
     std::uint64_t first_record = 1;
     std::uint64_t next_copy = 1;
     std::vector<std::string> leftovers;
+    whole_mark_map whole_marks;
     bool has_manifest = false;
     bool has_lost_manifest = false;
     /// Names the damaged files; empty if there are none.

@@ -95,6 +95,13 @@ void shard_log::expect_layout(std::uint64_t id, const logged_keyspace& space) co
     }
 }
 
+void shard_log::save_whole_mark(const shard_id& shard, node_id node, whole_mark mark) {
+    if (std::exchange(whole_marks_[{shard, node}], mark) != mark) {
+        ++marks_changed_;
+        work_.set();
+    }
+}
+
 // --- Shards.
 
 void shard_log::add(persistence& shard) {
@@ -138,6 +145,7 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     damage_ = std::move(found.damage);
     has_lost_manifest_ = found.has_lost_manifest;
     marked_spaces_ = std::move(found.marked_spaces);
+    whole_marks_ = std::move(found.whole_marks);
     for (std::string& each : found.leftovers) {
         drops_.push_back({std::move(each), nullptr});
     }
@@ -218,6 +226,9 @@ void shard_log::publish_condition() {
     if (had_room_ != has_room() || was_slow_ != is_slow) [[unlikely]] {
         had_room_ = has_room();
         was_slow_ = is_slow;
+        if (!has_saved_whole_marks()) {
+            work_.set();
+        }
         for (const auto& [id, shard] : shards_) {
             shard->publish_state();
         }
@@ -445,6 +456,10 @@ net::task<> shard_log::write_next() {
         co_await checkpoint();
         has_failed_ = false;
     }
+    // On a full disk, these manifests would use up the reserve for the snapshots that free space.
+    if (!has_saved_whole_marks() && has_room()) {
+        co_await checkpoint();
+    }
     if (!damage_.empty() || !marked_spaces_.empty()) {
         co_await update_marks();
     }
@@ -548,12 +563,17 @@ net::task<> shard_log::write_next() {
         for (const auto& [id, shard] : shards_) {
             next.copies[shard->tag().copy] = {shard->tag(), shard->snapshot().id};
         }
+        next.whole_marks = whole_marks_;
+        const std::uint64_t marks = marks_changed_;
         std::vector<std::byte> encoded = next.encode();
         const std::uint64_t bytes = 2 * encoded.size();
         co_await draw_on_reserve(bytes);
         co_await write_manifest(directory_, std::move(encoded));
         journal_->note_start_file();
         is_manifest_due_ = next.names.size() != spaces_.size();
+        if (std::exchange(marks_saved_, marks) != marks) {
+            on_marks_saved_();
+        }
     }
     // Records and files go only after the manifest is durable. The previous manifest still needs them, so a crash would
     // otherwise leave a directory that looks damaged.

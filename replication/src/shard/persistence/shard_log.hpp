@@ -79,6 +79,17 @@ public:
     /// known yet, recover() throws instead.
     void add_keyspace(std::uint64_t id, logged_keyspace space);
 
+    /// The record of whole copies (keyspace/whole_copies.hpp). Use these functions after recover().
+    [[nodiscard]] const whole_mark_map& whole_marks() const noexcept { return whole_marks_; }
+
+    /// Writes the mark with the next manifest, as soon as the disk has room.
+    void save_whole_mark(const shard_id& shard, node_id node, whole_mark mark);
+
+    [[nodiscard]] bool has_saved_whole_marks() const noexcept { return marks_saved_ == marks_changed_; }
+
+    /// Sets the function that is called whenever further marks are durable.
+    void on_whole_marks_saved(std::function<void()> callback) { on_marks_saved_ = std::move(callback); }
+
     /// Lets recover() accept files that name another cluster.
     void accept_any_cluster() noexcept { accepts_any_cluster_ = true; }
 
@@ -223,6 +234,11 @@ private:
     bool has_manifest_ = false;
     /// True if a manifest must precede the next snapshot, as the first one of each process does.
     bool is_manifest_due_ = false;
+    whole_mark_map whole_marks_;
+    /// The number of changes of `whole_marks_`, and of those that are durable.
+    std::uint64_t marks_changed_ = 0;
+    std::uint64_t marks_saved_ = 0;
+    std::function<void()> on_marks_saved_;
 
     /// The record from which a restart would read the journal.
     std::uint64_t first_record_ = 1;
