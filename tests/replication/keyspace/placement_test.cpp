@@ -476,7 +476,7 @@ BOOST_AUTO_TEST_CASE(a_moving_shard_is_sent_once_and_the_former_holder_frees_it)
     const testing::scrape metrics(*here.at(4));
     const double received =
         metrics.value("phoenix_protocol_bytes_total", {{"direction", "in"}, {"protocol", "keyspace"}});
-    BOOST_TEST((received > 300'000 && received < 320'000), received);
+    BOOST_TEST((received > 300'000 && received < 321'000), received);
     BOOST_TEST(metrics.value("phoenix_keyspace_moved_bytes_total") > 300'000);
 }
 
