@@ -301,7 +301,7 @@ codec::keyspace_reply request_server::count(open_request& open) {
     }
     const shard_quorum::tally found = open.request.is_read()
                                           ? quorum.count_read(members.nodes, open.request.copies)
-                                          : quorum.count_write(members.nodes, open.request.copies);
+                                          : shard_.count_write(members.nodes, open.request.copies);
     return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing), .is_met = found.is_met};
 }
 

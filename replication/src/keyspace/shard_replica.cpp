@@ -155,11 +155,28 @@ bool shard_replica::may_begin_anew() {
 }
 
 bool shard_replica::is_remembered() {
-    filled& own = std::get<filled>(life_);
     // A node that is alone has nobody to tell, and makes no entry that could hide an earlier one.
-    if (space_.options.is_cache || own.may_replace_lost_copy || quorum_->may_any_confirm()) {
-        return true;
+    return space_.options.is_cache || std::get<filled>(life_).may_replace_lost_copy ||
+           quorum_->may_any_confirm() || is_entry_stored();
+}
+
+shard_quorum::tally shard_replica::count_write(std::span<const node_id> acknowledged,
+                                               std::size_t copies) const {
+    shard_quorum::tally found = quorum_->count_write(acknowledged, copies);
+    // The entry cannot come before all members have announced. This node may have been emptied without knowing it, so
+    // half of the members, as in may_begin_anew(), could be this node and others that never had the earlier entry.
+    const filled* const own = std::get_if<filled>(&life_);
+    if (own != nullptr && own->lacks_entry && copies > 0 && space_.shared.members.size() > 1) [[unlikely]] {
+        std::vector<node_id> missing;
+        std::ranges::set_union(found.missing, space_.unreachable, std::back_inserter(missing));
+        found.missing = std::move(missing);
+        found.is_met = false;
     }
+    return found;
+}
+
+bool shard_replica::is_entry_stored() {
+    filled& own = std::get<filled>(life_);
     if (!own.is_whole || !space_.record.is_keeper(number_, space_.shared.self.node)) {
         return false;
     }
@@ -419,6 +436,11 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
         bool& is_alone = std::get<filled>(life_).has_opened_alone;
         is_alone = is_alone && quorum_->counted().size() <= 1;
     }
+    if (filled* const own = std::get_if<filled>(&life_);
+        own != nullptr && own->lacks_entry && is_entry_stored()) {
+        own->lacks_entry = false;
+        has_new_standing_ = true;
+    }
     if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ &&
         find_source() == nullptr) {
         warn_of_absent_holders();
@@ -623,6 +645,7 @@ void shard_replica::end_loading() {
     if (!own.intact_with) {
         own.has_opened_alone = space_.shared.members.size() == 1;
         own.may_replace_lost_copy = own.has_opened_alone && !own.is_whole && !space_.options.is_cache;
+        own.lacks_entry = own.may_replace_lost_copy;
         if (quorum_->has_given_up()) {
             ++space_.counters.opened_without_evidence;
             log(net::log_level::warning, "shard_opened_without_evidence",

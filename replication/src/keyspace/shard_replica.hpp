@@ -22,6 +22,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <variant>
 #include <vector>
@@ -121,8 +122,13 @@ public:
     /// True if this node is a replica, or has or has lost a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
         return is_replica_ || is<erasing>() || stage() != codec::copy_stage::absent ||
-               space_.record.is_keeper(number_, space_.shared.self.node);
+               (!space_.options.is_cache && space_.record.is_keeper(number_, space_.shared.self.node));
     }
+
+    /// Like shard_quorum::count_write(), but also waits for the record of a copy that has opened alone. Precondition:
+    /// this node has a copy.
+    [[nodiscard]] shard_quorum::tally count_write(std::span<const node_id> acknowledged,
+                                                  std::size_t copies) const;
 
     [[nodiscard]] shard_status status() const;
     /// Adds this shard to the figures of its keyspace.
@@ -157,6 +163,8 @@ private:
         bool has_opened_alone = false;
         /// True from such an opening until all other members have announced whether there was an earlier copy.
         bool may_replace_lost_copy = false;
+        /// True from such an opening until is_entry_stored(). The copy confirms writes only while its node is alone.
+        bool lacks_entry = false;
         /// See whole_copies.hpp.
         bool is_whole = false;
         /// The question that has followed this copy's entry in the record of whole copies; 0 until it is needed.
@@ -221,6 +229,8 @@ private:
     [[nodiscard]] bool may_begin_anew();
     /// True if a later may_begin_anew() on any node would find a keeper. Precondition: the copy is open.
     [[nodiscard]] bool is_remembered();
+    /// True if a majority has stored that this node is a keeper. Precondition: the copy is filled.
+    [[nodiscard]] bool is_entry_stored();
     /// Returns a keeper whose copy no empty one may replace; 0 if there is none.
     [[nodiscard]] node_id find_keeper() const;
     [[nodiscard]] bool has_whole_peer() const noexcept;

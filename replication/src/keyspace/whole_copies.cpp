@@ -54,7 +54,7 @@ bool whole_copies::is_keeper(std::uint32_t shard, node_id node) const noexcept {
     if (found == rows_.end() || found->second.mark.step % 2 == 0) {
         return false;
     }
-    // A ban outlasts the node's return. A separation dismisses the former members without one.
+    // A ban outlasts the node's return. A node that has left is dismissed without one.
     const auto member = node_.members->rows().find(node);
     return member == node_.members->rows().end() ||
            !(member->second.bans(found->second.mark.first_incarnation) || member->second.is_dismissed);

@@ -7,11 +7,12 @@
 // A copy is *whole* once it has been open, or was filled from a whole one. Its node is then a *keeper* of the shard. It
 // remains one, even if it loses the copy, until it has left the shard to another keeper, or is removed for good. The check
 // of that removal names the shards that it loses, and demands departure::with_loss (cluster/departure_rules.hpp). So a
-// shard without a keeper has never had a copy, or its loss was accepted.
+// shard without a keeper has never had a copy, or its loss was accepted. A node also withdraws its entry when it drops an
+// empty copy for another number of shards (placed_shards::claim), and when repair_directory() gives up part of a copy.
 //
 // Only a node itself changes its entries, and they form a lattice. Every node merges all entries, whether it is a
-// replica or not, and saves them in its manifest. A backup has none, since it founds a new cluster. Use the class only on
-// the loop's thread.
+// replica or not, and saves them in its manifest. A backup has none, and a separated directory keeps only its own, since
+// each founds a new cluster. Use the class only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/detail/keyspace_messages.hpp>

@@ -41,7 +41,7 @@ directory_stamp::directory_stamp(net::loop& owner, const node_options& options)
     }
     co_await read();
     expect_permission();
-    if (is_copy_ && on_copy_ == copied_data::separate) {
+    if (separates()) {
         separated_.emplace();
         const std::string list = list_directory_ + "/members";
         const bool has_list = co_await exists(list);
@@ -69,7 +69,7 @@ void directory_stamp::expect_permission() const {
                "`moved` if it replaces the original, which has not run since and never runs again. Set it to "
                "`separate`, with another cluster name, to start a cluster of its own with this data");
     }
-    if (is_copy_ && on_copy_ == copied_data::separate) {
+    if (separates()) {
         if (stamped_cluster_ == cluster_) {
             refuse(fmt::format(
                 "expected a new name for a separate cluster, found '{}', the name of the original",
@@ -101,9 +101,8 @@ void directory_stamp::expect_permission() const {
         co_await write();
         co_return;
     }
-    const bool separates = on_copy_ == copied_data::separate;
     for (const auto& [node, row] : members->rows()) {
-        if (separates && node != members->self()) {
+        if (separates() && node != members->self()) {
             separated_->former_members[node] = row.listing | 1;
         }
     }
@@ -112,8 +111,8 @@ void directory_stamp::expect_permission() const {
     co_await write();
     loop_.log(net::log_level::warning, node_component, "copy_accepted",
               fmt::format("{} is a copy, and now {}", directory_,
-                          separates ? "belongs to the separate cluster " + cluster_
-                                    : "replaces its original, which must never run again"),
+                          separates() ? "belongs to the separate cluster " + cluster_
+                                      : "replaces its original, which must never run again"),
               {{"directory", directory_}});
 }
 

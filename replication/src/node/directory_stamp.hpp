@@ -42,6 +42,9 @@ public:
 
     [[nodiscard]] bool is_copy() const noexcept { return is_copy_; }
 
+    /// True if this start separates the directory from its cluster. Valid after check().
+    [[nodiscard]] bool separates() const noexcept { return is_copy_ && on_copy_ == copied_data::separate; }
+
     /// Empty unless the directory was ever separated. Complete after renew().
     [[nodiscard]] const std::optional<separation>& separated() const noexcept { return separated_; }
 

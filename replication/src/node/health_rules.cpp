@@ -65,6 +65,8 @@ private:
         nodes fit = {};
         /// For a shard, the replication factor. Its majority refers to that, even if there are fewer members.
         std::size_t factor = 0;
+        /// For a shard, the nodes of `alive` that do not serve it yet.
+        nodes loading = {};
 
         [[nodiscard]] std::size_t majority() const noexcept { return std::max(all.size(), factor) / 2 + 1; }
 
@@ -200,7 +202,7 @@ private:
         for (const node_id node : needed.alive) {
             // Only a restart makes such a node fit, so it merely waits for a majority that has the data in memory.
             if (reports_.at(node).disk == disk_health::lost &&
-                remaining(needed.alive, node).size() >= needed.majority()) {
+                remaining(without(needed.alive, needed.loading), node).size() >= needed.majority()) {
                 continue;
             }
             if (const nodes left = remaining(needed.fit, node); left.size() < needed.majority()) {
@@ -509,6 +511,7 @@ private:
             keep_if(replicas.all, [&](node_id node) { return is_alive(node) && seen.contains(node); });
         const nodes serving =
             keep_if(replicas.alive, [&](node_id node) { return seen.at(node)->role == shard_role::holding; });
+        replicas.loading = without(replicas.alive, serving);
         replicas.fit = keep_if(serving, [&](node_id node) { return can_write(node); });
         health_.keyspaces.back().shards.push_back({replicas.all, serving});
         weigh(replicas, name);

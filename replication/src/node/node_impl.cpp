@@ -283,6 +283,10 @@ net::task<> node_impl::recover() {
     const bool has_peers = !mesh_.targets().empty();
     const copy_factory create_copy = std::bind_front(&placed_shards::restore, &placed_);
     co_await log_->recover(has_peers, create_copy);
+    if (stamp_.separates()) {
+        // New nodes may take the ids of the former members. Until the stamp is renewed, each start repeats this step.
+        co_await log_->erase_marks_of_others();
+    }
     co_await stamp_.renew(&list_);
     if (const std::optional<separation>& past = stamp_.separated()) {
         for (const auto& [node, listing] : past->former_members) {

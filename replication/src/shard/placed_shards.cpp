@@ -105,6 +105,14 @@ std::vector<std::unique_ptr<placed_shard>> placed_shards::claim(std::uint64_t sp
         if (each->first.shards == shards) {
             claimed.push_back(std::move(each->second));
         } else if (!disk.is_writing_snapshot()) {
+            // A whole copy without objects loses nothing. Any other one may stand in for a lost copy, whose mark must stay.
+            // The mark is raised to an even step rather than erased, since the peers would bring it back.
+            if (const node_id self = node_.members.self(); disk.is_filled()) {
+                const auto found = node_.log->whole_marks().find({each->first, self});
+                if (found != node_.log->whole_marks().end()) {
+                    node_.log->save_whole_mark(each->first, self, found->second.withdrawn());
+                }
+            }
             disk.drop(nullptr);
             holders_.remove(space, each->first.number);
         } else {

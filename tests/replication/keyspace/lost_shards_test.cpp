@@ -4,6 +4,7 @@
 #include <phoenix/replication/inspection.hpp>
 
 #include "../node/removal_lab.hpp"
+#include "keyspace/rendezvous.hpp"
 #include "storage/file_io.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -11,6 +12,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::listed {
@@ -85,11 +87,13 @@ struct losing_lab : removal_lab {
         }
     }
 
-    /// Opens a second keyspace on these running nodes, now and after each restart.
+    /// Opens a second keyspace on these running nodes, now and after each restart, with `second_options`.
     void add_keyspace(std::initializer_list<std::size_t> on, std::uint32_t shards, std::uint32_t copies = 1) {
+        second_options.shards = shards;
+        second_options.factor = copies;
         for (const std::size_t id : on) {
-            const auto open = [this, id, shards, copies](node& self) {
-                second[id] = &self.open_keyspace({.name = "second", .shards = shards, .factor = copies});
+            const auto open = [this, id](node& self) {
+                second[id] = &self.open_keyspace(second_options);
             };
             open(*at(id));
             at(id).on_start = [open, before = at(id).on_start](node& self) {
@@ -221,6 +225,7 @@ struct losing_lab : removal_lab {
         emptied.options.directory += emptied.options.directory.empty() ? "" : "-new";
     }
 
+    keyspace_options second_options{.name = "second"};
     std::map<std::size_t, keyspace*> second;
 };
 
@@ -532,6 +537,102 @@ BOOST_AUTO_TEST_CASE(
         here.restart(here[4]);
         here.world.run_for(15s);
         BOOST_TEST(here.expect_loss() == lost);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_shard_that_has_opened_alone_confirms_nothing_while_a_member_has_not_announced) {
+    losing_lab here;
+    here.factor = 1;
+    const test_node& first = here.add_host(no_service);
+    here.world.run_for(5s);
+    BOOST_TEST_REQUIRE(here.write_all() == losable_keys);
+    test_node& silent = here.add_host(no_service);
+    const auto open = std::exchange(silent.on_start, [](node&) {});
+    silent.options.peers = {first.address()};
+    here.restart(silent);
+    here.world.run_for(5s);
+    here.switch_off({2});
+    here.add_host(no_service, &first);
+    here.world.run_for(15s);
+    BOOST_TEST(here.write_all() == 0);
+
+    silent.on_start = open;
+    silent.options.peers.push_back(here[3].address());
+    here.start_machines();
+    here.world.run_for(15s);
+    BOOST_TEST(here.write_all() == losable_keys);
+    here.switch_off({1});
+    here[1].options.peers = here.addresses(3);
+    here.start_empty(here[1]);
+    here.expect_loss();
+}
+
+BOOST_AUTO_TEST_CASE(an_empty_keyspace_can_return_to_its_number_of_shards_and_only_lost_ones_stay_closed) {
+    for (const bool loses : {false, true}) {
+        BOOST_TEST_INFO_SCOPE("loses " << loses);
+        losing_lab here(member_kind::gossiped, 2, true);
+        here.add_keyspace({1, 2, 3, 4}, 16);
+        here.world.run_for(3s);
+        if (loses) {
+            here.switch_off({4});
+            here.start_empty(here[4]);
+        }
+        const std::size_t lost = here.second[1]->status().unavailable;
+        BOOST_TEST_REQUIRE((lost > 0) == loses);
+        for (const std::uint32_t shards : {8U, 16U}) {
+            here.second_options.shards = shards;
+            here.restart_all();
+        }
+        BOOST_TEST(here.second[1]->status().unavailable == lost);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_keeper_of_a_lost_shard_cannot_leave_unless_the_keyspace_has_become_a_cache) {
+    losing_lab here(member_kind::raft, 2, true);
+    // The shard must move to the fifth node, so that its keeper is no replica, and has no copy.
+    const ids members{1, 2, 3, 4, 5};
+    while (assign_shards(keyspace_id(here.second_options.name), 1, members, 1)[0].front() != 5) {
+        here.second_options.name += "+";
+    }
+    here.add_keyspace({1, 2, 3, 4}, 1);
+    here.world.run_for(3s);
+    const node_id keeper = here.second[1]->status(0).replicas.at(0);
+    here.switch_off({keeper});
+    here.add_fifth_node();
+    here.add_keyspace({5}, 1);
+    here.start_empty(here[keeper]);
+    const shard_status status = here.second[keeper]->status(0);
+    BOOST_TEST_REQUIRE((status.role == shard_role::none && status.lost_with == keeper));
+    BOOST_TEST(is_outcome(here.await(here[keeper], list_of(here[keeper]).leave(10s)), rejected,
+                          "shard 0 of 'second"));
+    BOOST_TEST(listed_by(here[5]) == members);
+
+    here.second_options.is_cache = true;
+    here.restart_all();
+    BOOST_TEST(is_outcome(here.await(here[keeper], list_of(here[keeper]).leave(10s)), ok, ""));
+}
+
+BOOST_AUTO_TEST_CASE(a_repair_reopens_the_only_copy_even_if_nothing_of_it_is_left) {
+    for (const bool has_snapshots : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("has_snapshots " << has_snapshots);
+        losing_lab here(member_kind::gossiped, 1, true);
+        if (has_snapshots) {
+            here[4].options.tuning.durability.snapshot_after_bytes = 1;
+            here.restart_all();
+            for (int round = 0; round < 8; ++round) {
+                BOOST_TEST_REQUIRE(here.write_all() == losable_keys);
+            }
+        }
+        here.switch_off({4});
+        for (const net::sim::stored_file& file : here.world.list_files(here.machine(4), "/objects")) {
+            if (file.path.find(has_snapshots ? "shard-" : "segment-") != std::string::npos) {
+                here.world.damage_file(here.machine(4), {file.path});
+            }
+        }
+        here[4].prepare = repair_objects;
+        here.start_machines();
+        here.world.run_for(15s);
+        here.expect_recovery();
     }
 }
 

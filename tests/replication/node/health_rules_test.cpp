@@ -83,6 +83,17 @@ BOOST_AUTO_TEST_CASE(the_majority_of_a_shard_refers_to_its_factor) {
     BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_without_its_directory_may_stop_only_if_a_majority_of_its_shard_serves) {
+    auto reports = healthy_reports(3);
+    for (auto& [node, report] : reports) {
+        report.keyspaces.push_back({"carts", 3, 0, {{verdicts::shard_role::holding, {1, 2, 3}}}});
+    }
+    reports[1].disk = reports[2].disk = verdicts::disk_health::lost;
+    BOOST_TEST(stop_permissions(reports) == "yyn");
+    reports[3].keyspaces[0].shards[0].role = verdicts::shard_role::loading;
+    BOOST_TEST(stop_permissions(reports) == "nnn");
+}
+
 BOOST_AUTO_TEST_CASE(a_pair_can_be_restarted_but_not_while_one_is_loading) {
     auto reports = healthy_reports(2);
     BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");

@@ -380,10 +380,20 @@ net::task<directory_report> repair_directory(std::string directory) {
     const bool rewrites_journal =
         !found.journal.damaged.empty() ||
         std::ranges::any_of(stored.copies, [](const auto& each) { return each.second.has_lost_snapshot(); });
+    const std::optional<snapshot_head>& head = found.snapshot;
+    const node_id self = found.journal.owner.node == 0 && head ? head->owner.node : found.journal.owner.node;
     auto placed = found.shards.begin();
     for (auto& each : stored.copies) {
         stored_copy& copy = each.second;
-        if (!(copy.tag.shard.is_placed() ? placed++->is_snapshot_intact : found.is_snapshot_intact)) {
+        const bool has_intact_snapshot =
+            copy.tag.shard.is_placed() ? placed++->is_snapshot_intact : found.is_snapshot_intact;
+        // The row which says that the copy was whole may be gone, and the shard would wait for this keeper for ever. If
+        // the row has survived, the node becomes a keeper again.
+        if (const auto mark = stored.whole_marks.find({copy.tag.shard, self});
+            mark != stored.whole_marks.end() && (!has_intact_snapshot || !found.journal.damaged.empty())) {
+            mark->second = mark->second.withdrawn();
+        }
+        if (!has_intact_snapshot) {
             co_await repair_snapshot(directory, copy);
             copy.snapshot_id = copy.head ? copy.head->id + 1 : 0;
         }

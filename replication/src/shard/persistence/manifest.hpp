@@ -96,6 +96,9 @@ struct whole_mark {
     std::uint64_t first_incarnation = 0;
     std::uint32_t step = 0;
 
+    /// Returns the lowest mark from this one on with which the node is no keeper.
+    [[nodiscard]] whole_mark withdrawn() const noexcept { return {first_incarnation, step + step % 2}; }
+
     friend auto operator<=>(const whole_mark&, const whole_mark&) = default;
 };
 

@@ -102,6 +102,12 @@ void shard_log::save_whole_mark(const shard_id& shard, node_id node, whole_mark 
     }
 }
 
+[[gnu::cold]] net::task<> shard_log::erase_marks_of_others() {
+    const node_id self = ordinary().self().node;
+    std::erase_if(whole_marks_, [self](const auto& each) { return each.first.second != self; });
+    co_await checkpoint();
+}
+
 // --- Shards.
 
 void shard_log::add(persistence& shard) {

@@ -85,6 +85,9 @@ public:
     /// Writes the mark with the next manifest, as soon as the disk has room.
     void save_whole_mark(const shard_id& shard, node_id node, whole_mark mark);
 
+    /// Durably erases the marks of all other nodes. Call it before run().
+    [[nodiscard]] net::task<> erase_marks_of_others();
+
     [[nodiscard]] bool has_saved_whole_marks() const noexcept { return marks_saved_ == marks_changed_; }
 
     /// Sets the function that is called whenever further marks are durable.

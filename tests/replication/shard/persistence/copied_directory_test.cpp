@@ -10,6 +10,7 @@
 #include "../../../net/temporary_folder.hpp"
 #include "../../shared_types.hpp"
 #include "raft/kv/kv_machine.hpp"
+#include "shard/persistence/manifest.hpp"
 #include "shard/persistence/snapshot.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -124,6 +125,27 @@ BOOST_FIXTURE_TEST_CASE(a_separate_cluster_needs_a_new_name_and_keeps_it, origin
     const std::optional<snapshot_head> head = here.run(find_snapshot(copy));
     BOOST_TEST(before.owner.cluster != 0U);
     BOOST_TEST(head.value().owner.cluster != before.owner.cluster);
+}
+
+BOOST_FIXTURE_TEST_CASE(only_a_separation_forgets_the_keepers_on_other_nodes, original_and_copy) {
+    net::loop here;
+    const shard_id shard{7, 4, 0};
+    const whole_mark_map own{{{shard, node_id(1)}, {1, 1}}};
+    whole_mark_map all = own;
+    all[{shard, node_id(2)}] = {1, 1};
+    const auto marks_after_start = [&](const std::string& directory, copied_data on_copy) {
+        manifest stored = here.run(read_manifest(directory));
+        stored.whole_marks = all;
+        here.run(write_manifest(directory, stored.encode()));
+        start_on(directory, "trial", on_copy);
+        return here.run(read_manifest(directory)).whole_marks;
+    };
+    BOOST_TEST((marks_after_start(copy, copied_data::separate) == own));
+    // From here on, node 2 is a member of the new cluster.
+    BOOST_TEST((marks_after_start(copy, copied_data::separate) == all));
+    const std::string moved = folder / "moved";
+    std::filesystem::copy(copy, moved, std::filesystem::copy_options::recursive);
+    BOOST_TEST((marks_after_start(moved, copied_data::moved) == all));
 }
 
 BOOST_FIXTURE_TEST_CASE(the_option_has_no_effect_on_an_original, original_and_copy) {
