@@ -603,8 +603,8 @@ BOOST_AUTO_TEST_CASE(the_keeper_of_a_lost_shard_cannot_leave_unless_the_keyspace
     here.start_empty(here[keeper]);
     const shard_status status = here.second[keeper]->status(0);
     BOOST_TEST_REQUIRE((status.role == shard_role::none && status.lost_with == keeper));
-    BOOST_TEST(is_outcome(here.await(here[keeper], list_of(here[keeper]).leave(10s)), rejected,
-                          "shard 0 of 'second"));
+    BOOST_TEST(is_outcome(here.await(here[keeper], list_of(here[keeper]).leave(10s)), unknown,
+                          "has not moved to other members"));
     BOOST_TEST(listed_by(here[5]) == members);
 
     here.second_options.is_cache = true;
@@ -625,8 +625,10 @@ BOOST_AUTO_TEST_CASE(a_repair_reopens_the_only_copy_even_if_nothing_of_it_is_lef
         }
         here.switch_off({4});
         for (const net::sim::stored_file& file : here.world.list_files(here.machine(4), "/objects")) {
-            if (file.path.find(has_snapshots ? "shard-" : "segment-") != std::string::npos) {
+            if (has_snapshots && file.path.find("shard-") != std::string::npos) {
                 here.world.damage_file(here.machine(4), {file.path});
+            } else if (!has_snapshots && file.path.find("segment-") != std::string::npos) {
+                here.world.damage_file(here.machine(4), {file.path, net::sim::file_damage::kind::cut, 512});
             }
         }
         here[4].prepare = repair_objects;
