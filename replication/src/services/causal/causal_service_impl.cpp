@@ -311,9 +311,15 @@ void causal_service_impl::draft_checkpoint() {
         // deliver. Only a checkpoint can then bring its effect to the others, and without it they could never deliver
         // this node's later operations.
         const bool has_lost_operations = !log().reaches(delivered());
+        // A member that was removed for its bugs may have given another node a version of its operation that fails.
+        const auto is_of_banned_node = [this](const crdt::version_vector::entry& each) {
+            return each.counter > covered_.at(each.replica) &&
+                   shard_.progress().members().is_banned(each.replica.node);
+        };
         if (has_lost_operations) {
             draft_ = draft{save_checkpoint(), 0};
-        } else if (!draft_ && backlog_ >= checkpoint_threshold()) {
+        } else if (!draft_ && (backlog_ >= checkpoint_threshold() ||
+                               std::ranges::any_of(delivered(), is_of_banned_node))) {
             draft_ = draft{save_checkpoint(), std::min(backlog_ + options_.log_bytes_max / 4, backlog_max())};
         }
         saving_ = {};

@@ -196,6 +196,22 @@ BOOST_FIXTURE_TEST_CASE(an_own_operation_whose_delivery_fails_is_published_and_d
     BOOST_TEST(ann.heard == "tea milk ");
 }
 
+BOOST_FIXTURE_TEST_CASE(an_operation_that_fails_on_one_node_holds_it_up_only_until_its_author_is_removed,
+                        trio) {
+    bob.can_deliver = false;
+    cat.say("tea");
+    world.run_for(1s);
+    world.kill(cat.host.machine());
+    world.run_for(5s);
+    BOOST_TEST_REQUIRE(forget(ann.host, 3, departure::for_good).is_ok());
+    ann.say("milk");
+    world.run_for(15s);
+    BOOST_TEST(bob.heard == "[tea] ");
+    bob.can_deliver = true;
+    world.run_for(11s);
+    BOOST_TEST(bob.heard == "[tea] milk ");
+}
+
 BOOST_AUTO_TEST_CASE(no_checkpoint_spreads_a_failed_delivery) {
     trio here(small_log, "/data");
     // Ann is the first member, and so saves the checkpoints for all.
