@@ -83,7 +83,9 @@ def main(given, _):
         one.until_ok("activate blue")
         check_panels(server)
         until(lambda: len(query(server, "catalog_backends == 1")) == 3, "the example's own metric")
-        until(lambda: len(query(server, "phoenix_health_tolerated_failures == 1")) == 3 and not alerts(server),
+        # A verdict from before the group's first commit tolerates one failure, too, and its alert may not have begun yet.
+        healthy = "phoenix_health_tolerated_failures == 1 and ignoring (area) phoenix_health_level == 0"
+        until(lambda: len(query(server, healthy)) == 3 and not alerts(server),
               lambda: f"a healthy cluster without alerts, found {sorted(alerts(server))},")
         for _ in range(3):
             time.sleep(1)  # one evaluation of the rules
