@@ -202,7 +202,8 @@ private:
         for (const node_id node : needed.alive) {
             // Only a restart makes such a node fit, so it merely waits for a majority that has the data in memory.
             if (reports_.at(node).disk == disk_health::lost &&
-                remaining(without(needed.alive, needed.loading), node).size() >= needed.majority()) {
+                can_gather(needed.majority(), remaining(without(needed.alive, needed.loading), node),
+                           is_up)) {
                 continue;
             }
             if (const nodes left = remaining(needed.fit, node); left.size() < needed.majority()) {

@@ -164,4 +164,14 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_cut_off_may_stop_only_with_a_disk_that_works
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_node_without_its_directory_may_not_stop_while_it_links_the_others) {
+    auto reports = healthy_reports(3);
+    reports[1].disk = verdicts::disk_health::lost;
+    BOOST_TEST(stop_permissions(reports).front() == 'y');
+    reports[2].links.pop_back();
+    reports[3].links.pop_back();
+    reports[2].members[2].lacks_link = true;
+    BOOST_TEST(stop_permissions(reports).front() == 'n');
+}
+
 BOOST_AUTO_TEST_SUITE_END()
