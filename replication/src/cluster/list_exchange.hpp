@@ -157,7 +157,7 @@ private:
     void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
-    /// Throws errc::protocol_violation if a peer names a list that cannot exist, and like expect_same_list().
+    /// Throws errc::protocol_violation if a peer names a list that cannot exist, and like expect_same_origin().
     void check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const;
     void receive_status(link_id link, const codec::list_status& message);
     void receive_request(link_id link, const codec::list_request& message);
