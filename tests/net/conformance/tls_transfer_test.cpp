@@ -128,8 +128,8 @@ task<> fail_in_each_way(Stream near, Stream far) {
     const auto blocked = co_await as_result(with_deadline(copy(near, other.client), 20ms));
     check_code(blocked.error(), errc::timed_out);
     other.client.reset();
-    const auto kept = co_await with_deadline(near.read_some(), 1s);
-    BOOST_TEST(text_of(kept) == "kept");
+    co_await with_deadline(near.read_exactly(some), 1s);
+    BOOST_TEST(text_of(some) == "kept");
 
     co_await far.write("ab");
     co_await far.shutdown_send();
