@@ -179,14 +179,16 @@ entry_columns entries_writer::columns() const noexcept {
 }
 
 // Flattened, as is batch_view::read(): g++ would otherwise make several calls for each field.
-[[gnu::flatten]] frame entries_writer::finish(const batch_head& head) {
+[[gnu::flatten]] frame entries_writer::finish(const batch_head& head,
+                                              std::span<const vector_entry> restored) {
     check_head("batch", head);
-    message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes);
+    message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes + restored.size_bytes());
+    const auto dots = out.rows<wire::VectorEntry>(restored);
     const written_columns all(out, columns());
-    frame made =
-        out.finish<wire::CreateBatch>(head.origin.node, head.origin.incarnation, head.first, head.last,
-                                      head.latest.wall_us, head.latest.logical, all.types, all.type_ends,
-                                      all.key_ends, all.keys, all.delta_ends, all.deltas, head.group_last);
+    frame made = out.finish<wire::CreateBatch>(
+        head.origin.node, head.origin.incarnation, head.first, head.last, head.latest.wall_us,
+        head.latest.logical, all.types, all.type_ends, all.key_ends, all.keys, all.delta_ends, all.deltas,
+        head.group_last, head.last_dot, head.has_states, dots);
     clear();
     return made;
 }
@@ -211,6 +213,11 @@ entry entries_view::operator[](std::size_t index) const noexcept {
     batch_view view;
     view.head_ = read_head(flat);
     check_head("batch", view.head_);
+    if (flat.restored() != nullptr) [[unlikely]] {
+        view.restored_ = rows<vector_entry>("batch.restored", flat.restored());
+        require_at_most("batch.restored", bounds.vector_entries_max, view.restored_.size());
+        require_version_vector("batch.restored", view.restored_);
+    }
     view.entries_ = entries_view(read_entries(flat, bounds));
     return view;
 }

@@ -16,7 +16,9 @@ template <class Table>
             .first = flat.first(),
             .last = flat.last(),
             .latest = {flat.latest_wall_us(), flat.latest_logical()},
-            .group_last = flat.group_last()};
+            .group_last = flat.group_last(),
+            .last_dot = flat.last_dot(),
+            .has_states = flat.has_states()};
 }
 
 inline void check_head(std::string_view message, const batch_head& head) {
@@ -30,6 +32,9 @@ inline void check_head(std::string_view message, const batch_head& head) {
     if (head.group_last != 0 && head.group_last < head.last) [[unlikely]] {
         refuse(std::string(message) + ".group_last",
                "0, or at least " + std::to_string(head.last) + " (the value of `last`)", head.group_last);
+    }
+    if (head.last_dot >> 63 != 0) [[unlikely]] {
+        refuse(std::string(message) + ".last_dot", "a number below 2^63", head.last_dot);
     }
 }
 

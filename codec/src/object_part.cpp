@@ -59,7 +59,8 @@ frame encode(const batch_part& message, const limits& bounds) {
     const batch_head& head = message.head;
     return out.finish<wire::CreateBatchPart>(head.origin.node, head.origin.incarnation, head.first, head.last,
                                              head.latest.wall_us, head.latest.logical, part.type, key,
-                                             part.offset, part.total, bytes, head.group_last);
+                                             part.offset, part.total, bytes, head.group_last, head.last_dot,
+                                             head.has_states);
 }
 
 batch_part batch_part::read(std::span<const std::byte> payload, const limits& bounds) {

@@ -97,11 +97,6 @@ void log_chains::drop(const version_vector& trimmed) {
     erase_empty();
 }
 
-void log_chains::keep_only(std::span<const replica_id> writers) {
-    std::erase_if(chains_,
-                  [&](const chain& each) { return !std::ranges::binary_search(writers, each.writer); });
-}
-
 std::uint64_t log_chains::previous(const log_position& where) const {
     const chain* const own = find(where.second);
     PHOENIX_ASSERT(own != nullptr, "the writer of each entry of a log has a chain");

@@ -115,26 +115,42 @@ causal_context causal_context::common_with(const causal_context& other) const {
     return common;
 }
 
-bool causal_context::has_unused(std::span<const std::size_t> live) const noexcept {
+causal_context causal_context::missing(const dot_vector& watermark) const {
+    causal_context all;
+    for (const auto& [replica, counter] : watermark) {
+        all.insert(replica, 1, std::min(counter, detail::max_counter));
+    }
+    return all.without(*this);
+}
+
+causal_context causal_context::missing(const dot_vector& watermark, const causal_context& other) const {
+    causal_context all;
+    for (const entry& theirs : other.entries_) {
+        if (const std::uint64_t last = std::min(watermark.at(theirs.replica), theirs.known.max()); last > 0) {
+            all.insert(theirs.replica, 1, last);
+        }
+    }
+    return all.without(*this).common_with(other);
+}
+
+bool causal_context::has_unused(std::span<const std::uint64_t> lowest) const noexcept {
     for (std::size_t slot = 0; slot < entries_.size(); ++slot) {
-        if (live[slot] == 0 && !entries_[slot].known.empty()) {
+        if (!entries_[slot].known.empty() && entries_[slot].known.begin()->last < lowest[slot]) {
             return true;
         }
     }
     return false;
 }
 
-bool causal_context::drop_unused(const causal_context& stable, std::span<const std::size_t> live,
-                                 const replica_id& here) noexcept {
-    // Also if the dots of `here` stay. A repair learns the used numbers by removing and collecting the old state, and
-    // some removals leave live dots, such as the reset of a counter.
-    start_above(max(here));
+bool causal_context::drop_unused(const causal_context& earlier, std::span<const std::uint64_t> lowest,
+                                 const dot_vector* watermark) noexcept {
     bool has_dropped = false;
     for (entry& mine : entries_) {
-        const replica_slot slot = stable.find_slot(mine.replica);
-        if (slot != no_slot && live[slot] == 0 && stable.entries_[slot].known == mine.known) {
-            mine.known = {};
-            has_dropped = true;
+        if (const replica_slot slot = earlier.find_slot(mine.replica); slot != no_slot) {
+            const std::uint64_t last =
+                std::min(lowest.empty() ? detail::max_counter : lowest[slot] - 1,
+                         watermark == nullptr ? detail::max_counter : watermark->at(mine.replica));
+            has_dropped = mine.known.drop_front(earlier.entries_[slot].known, last) || has_dropped;
         }
     }
     return has_dropped;
@@ -142,7 +158,7 @@ bool causal_context::drop_unused(const causal_context& stable, std::span<const s
 
 void causal_context::refuse_more_dots() {
     throw_error(errc::limit_exceeded,
-                "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
+                "expected at most 2^47 - 1 writes of one incarnation: restart the node");
 }
 
 detail::slot_array causal_context::sort_slots() const {
@@ -294,22 +310,6 @@ causal_context causal_context::read(byte_reader& in) {
         }
     }
     return made;
-}
-
-causal_context causal_context::without_writers(std::span<const replica_id> writers) const {
-    causal_context others;
-    for_each_interval([&](const replica_id& writer, std::uint64_t first, std::uint64_t last) {
-        if (!std::binary_search(writers.begin(), writers.end(), writer)) {
-            others.insert(writer, first, last);
-        }
-    });
-    return others;
-}
-
-void causal_context::drop_all(const replica_id& here) noexcept {
-    causal_context nothing;
-    nothing.start_above(std::max(start_, max(here)));
-    *this = std::move(nothing);
 }
 
 std::size_t causal_context::heap_bytes(heap_meter meter) const {

@@ -47,7 +47,7 @@ void explanation::add_gone(const causal_context& context, const causal_context& 
             if (last > first) {
                 run.push_back({replica, last});
             }
-            add(verdict::gone, {}, fmt::format("writes removed or superseded: {}", last - first + 1),
+            add(verdict::gone, {}, fmt::format("dots removed, superseded or skipped: {}", last - first + 1),
                 std::move(run));
         });
 }

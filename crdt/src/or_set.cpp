@@ -32,7 +32,8 @@ causal<or_set<std::string>, or_set_store<std::string>>::remove_all(const replica
 template bool causal<or_set<std::string>, or_set_store<std::string>>::has_garbage() const;
 template void causal<or_set<std::string>, or_set_store<std::string>>::collect(const or_set<std::string>&,
                                                                               const replica_id&);
-template void causal<or_set<std::string>, or_set_store<std::string>>::keep_only(std::span<const replica_id>);
+template void causal<or_set<std::string>, or_set_store<std::string>>::forget(const or_set<std::string>&,
+                                                                             const dot_vector&);
 template void encode_digest(byte_writer&, const or_set<std::string>&, std::uint64_t);
 template void encode_delta_since(byte_writer&, const or_set<std::string>&, std::span<const std::byte>);
 

@@ -5,407 +5,397 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <limits>
+#include <memory>
+#include <span>
+#include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt {
 
-namespace detail {
-
-namespace {
-
-std::pair<replica_id, std::uint64_t> key_of(const counter_share& share) noexcept {
-    return {share.replica, share.birth};
-}
-
-} // namespace
-
-void counter_share::write(byte_writer& out) const {
-    out.write_varint(replica.node);
-    out.write_varint(replica.incarnation);
-    out.write_varint(birth);
-    out.write_varint(static_cast<std::uint64_t>(plus));
-    out.write_varint(static_cast<std::uint64_t>(minus));
-}
-
-counter_share counter_share::read(byte_reader& in) {
-    constexpr auto most = static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
-    counter_share made;
-    const std::size_t at = in.position();
-    made.replica.node = node_id(in.read_varint());
-    made.replica.incarnation = in.read_varint();
-    made.birth = in.read_varint(max_counter, "the number of a dot");
-    made.plus = static_cast<std::int64_t>(in.read_varint(most, "a total"));
-    made.minus = static_cast<std::int64_t>(in.read_varint(most, "a total"));
-    if (made.birth == 0 || (made.plus == 0 && made.minus == 0)) {
-        byte_reader::fail_at(at, "a share with a birth and a total above zero");
-    }
-    return made;
-}
-
-counter_floors counter_floors::read(byte_reader& in) {
-    const std::size_t at = in.position();
-    counter_floors made{read_value<std::vector<counter_share>>(in)};
-    const auto out_of_order = [](const counter_share& a, const counter_share& b) {
-        return key_of(a) >= key_of(b);
-    };
-    if (made.all.empty() || std::ranges::adjacent_find(made.all, out_of_order) != made.all.end()) {
-        byte_reader::fail_at(at, "one or more floors in ascending order, each once");
-    }
-    return made;
-}
-
-} // namespace detail
-
 using detail::compact_dot;
-using detail::counter_floors;
-using detail::counter_share;
+using detail::counter_amounts;
+using detail::counter_entry;
+
+static_assert(foldable<resettable_counter> && tidyable<resettable_counter> &&
+              forgets_alone<resettable_counter>);
 
 namespace {
 
-constexpr std::uint64_t folded_share_bit = std::uint64_t{1} << 63;
-
-[[nodiscard]] bool is_folded_share(const counter_share& share) noexcept {
-    return share.replica.incarnation >= folded_share_bit;
+[[nodiscard]] detail::wide_sum net_amount(const counter_amounts& amounts) noexcept {
+    return detail::wide_sum(amounts.plus) - amounts.minus;
 }
 
-[[nodiscard]] bool is_prepared_share(const detail::dot_fun<counter_share>::entry& each) noexcept {
-    return is_folded_share(each.value) && each.under.counter() == each.value.birth;
+/// Returns the dots whose removal a floor or a sum stands for. A write that removes the entry must repeat that removal.
+/// Its receiver may lack the write that made the entry, and would go on counting the removed shares.
+[[nodiscard]] std::span<const dot> removals_of(const counter_entry& entry) noexcept {
+    return entry.is_sum() ? std::span(*entry.names) : std::span(&entry.share, entry.is_floor() ? 1U : 0U);
 }
 
-[[nodiscard]] bool is_former_share(const counter_share& share, const replica_id& folder) noexcept {
-    return share.replica.node == folder.node &&
-           (share.replica.incarnation & ~folded_share_bit) < (folder.incarnation & ~folded_share_bit);
-}
-
-/// A replica starts a new share only after its last one was reset completely. So a floor also stands for the floors
-/// of all older shares of its replica, and a reset needs only one floor per replica.
-[[nodiscard]] bool applies_to(const counter_share& floor, const counter_share& share) noexcept {
-    return floor.replica == share.replica && floor.birth >= share.birth;
-}
-
-/// Returns the lowest birth to which none of the floors applies. The replica's next dot is lower only if a repair could
-/// not read its used numbers from the damaged object.
-[[nodiscard]] std::uint64_t first_birth_above(const detail::dot_fun<counter_floors>& resets,
-                                              const replica_id& replica) noexcept {
-    std::uint64_t latest = 0;
-    for (const auto& [under, floors] : resets) {
-        for (const counter_share& floor : floors.all) {
-            latest = floor.replica == replica ? std::max(latest, floor.birth) : latest;
-        }
-    }
-    return std::min(latest + 1, detail::max_counter);
+[[nodiscard]] std::string amounts_text(const counter_amounts& amounts) {
+    return fmt::format("+{} -{}", amounts.plus, amounts.minus);
 }
 
 } // namespace
 
-template <class Visitor>
-void resettable_counter_store::for_each_share(Visitor&& visit) const {
-    for (auto each = shares_.begin(); each != shares_.end(); ++each) {
-        bool is_latest = true;
-        for (auto next = each + 1;
-             is_latest && next != shares_.end() && next->under.slot() == each->under.slot(); ++next) {
-            is_latest = is_folded_share(next->value) != is_folded_share(each->value);
-        }
-        if (is_latest) {
-            visit(*each);
+auto resettable_counter_store::find_corrections() const noexcept -> corrections {
+    corrections found;
+    for (const entry& each : inner_) {
+        if (!each.value.is_share()) {
+            found = {found.first != nullptr ? found.first : &each, &each + 1};
         }
     }
-}
-
-counter_share resettable_counter_store::unreset(const counter_share& share) const noexcept {
-    counter_share rest = share;
-    for (const auto& [under, floors] : floors_) {
-        const auto found = std::ranges::lower_bound(floors.all, detail::key_of(share), {}, detail::key_of);
-        if (found == floors.all.end() || !applies_to(*found, share)) {
-            continue;
-        }
-        const counter_share& floor = found->birth == share.birth ? *found : share;
-        // Concurrent resets may have recorded different floors for this share. The highest ones count.
-        rest.plus = std::min(rest.plus, share.plus - std::min(floor.plus, share.plus));
-        rest.minus = std::min(rest.minus, share.minus - std::min(floor.minus, share.minus));
-    }
-    return rest;
-}
-
-std::int64_t resettable_counter_store::value() const noexcept {
-    detail::wide_sum sum = 0;
-    for_each_share([&](const share_entry& each) {
-        const counter_share rest = unreset(each.value);
-        sum += is_prepared_share(each) ? 0 : detail::wide_sum(rest.plus) - rest.minus;
-    });
-    return detail::saturated(sum);
-}
-
-bool resettable_counter_store::is_reset(const counter_share& share) const noexcept {
-    const counter_share rest = unreset(share);
-    return rest.plus == 0 && rest.minus == 0;
-}
-
-bool resettable_counter_store::is_present() const noexcept {
-    bool present = false;
-    for_each_share([&](const share_entry& each) {
-        present = present || !(is_prepared_share(each) || is_reset(each.value));
-    });
-    return present;
-}
-
-bool resettable_counter_store::may_compact() const noexcept {
-    return std::ranges::any_of(floors_, [&](const auto& each) { return !belongs_to_fold(each.under); }) ||
-           std::ranges::any_of(shares_, is_prepared_share);
-}
-
-bool resettable_counter_store::belongs_to_fold(compact_dot floors) const noexcept {
-    return std::ranges::any_of(shares_, [&](const share_entry& each) {
-        return is_folded_share(each.value) && !is_prepared_share(each) &&
-               each.under.slot() == floors.slot() && each.under.counter() + 1 == floors.counter();
-    });
-}
-
-auto resettable_counter_store::sum_former(const replica_id& folder) const noexcept -> former_shares {
-    former_shares found;
-    for_each_share([&](const share_entry& each) {
-        if (is_former_share(each.value, folder)) {
-            const counter_share rest = is_prepared_share(each) ? counter_share() : unreset(each.value);
-            found.count += is_reset(each.value) ? 0 : 1;
-            found.plus += rest.plus;
-            found.minus += rest.minus;
-        }
-    });
     return found;
 }
 
-auto resettable_counter_store::find_folded(const replica_id& folder) const noexcept -> const share_entry* {
-    const replica_id folded{folder.node, folder.incarnation | folded_share_bit};
-    const auto found =
-        std::ranges::find(shares_, folded, [](const share_entry& each) { return each.value.replica; });
-    return found != shares_.end() ? &*found : nullptr;
+counter_amounts resettable_counter_store::floor_of(const entry& share, corrections known) noexcept {
+    const counter_amounts& total = share.value.total;
+    counter_amounts highest = share.value.floor;
+    for (const entry* each = known.first; each != known.last; ++each) {
+        if (const counter_entry& other = each->value;
+            other.is_floor() && other.birth() == share.value.birth()) {
+            highest.plus = std::max(highest.plus, std::min(other.floor.plus, total.plus));
+            highest.minus = std::max(highest.minus, std::min(other.floor.minus, total.minus));
+        }
+    }
+    return highest;
+}
+
+std::optional<counter_amounts> resettable_counter_store::worth_of(const entry& share,
+                                                                  corrections known) const noexcept {
+    if (!share.value.is_share()) {
+        return std::nullopt;
+    }
+    // If deltas arrive out of order, a share can have several dots. The latest one includes the others.
+    for (const entry* later = &share + 1; later != inner_.end() && later->under.slot() == share.under.slot();
+         ++later) {
+        if (later->value.is_share() && later->value.birth() == share.value.birth()) {
+            return std::nullopt;
+        }
+    }
+    // The same holds for the sums of an anchor. Their dots do not tell which is later, but all replicas must agree.
+    const counter_entry* sum = nullptr;
+    for (const entry* each = known.first; each != known.last; ++each) {
+        if (const counter_entry& other = each->value;
+            other.is_sum() && other.share == share.value.share &&
+            (sum == nullptr || net_amount(other.total) > net_amount(sum->total))) {
+            sum = &other;
+        }
+    }
+    if (sum != nullptr) {
+        return sum->total;
+    }
+    const counter_amounts floor = floor_of(share, known);
+    const counter_amounts rest{share.value.total.plus - floor.plus, share.value.total.minus - floor.minus};
+    return rest.is_zero() ? std::nullopt : std::optional(rest);
+}
+
+detail::wide_sum resettable_counter_store::exact_value() const noexcept {
+    const corrections known = find_corrections();
+    detail::wide_sum sum = 0;
+    for (const entry& each : inner_) {
+        sum += net_amount(worth_of(each, known).value_or(counter_amounts()));
+    }
+    return sum;
+}
+
+std::int64_t resettable_counter_store::value(std::int64_t base) const noexcept {
+    return detail::saturated(base + exact_value());
+}
+
+bool resettable_counter_store::any_share_counts() const noexcept {
+    const corrections known = find_corrections();
+    return std::ranges::any_of(inner_, [&](const entry& each) { return worth_of(each, known).has_value(); });
+}
+
+bool resettable_counter_store::has_floor_for(const replica_id& writer) const noexcept {
+    return std::ranges::any_of(inner_, [&](const entry& each) {
+        return each.value.is_floor() && each.value.share.replica == writer;
+    });
+}
+
+auto resettable_counter_store::find_share(detail::replica_slot slot) const noexcept -> const entry* {
+    for (const entry* each = inner_.end(); each != inner_.begin();) {
+        if (--each; each->under.slot() == slot && each->value.is_share()) {
+            return each;
+        }
+    }
+    return nullptr;
+}
+
+auto resettable_counter_store::plan_fold(const dot_vector& ended) const noexcept -> fold_plan {
+    const corrections known = find_corrections();
+    const entry* anchor = nullptr;
+    std::size_t old_entries = 0;
+    bool counts = false;
+    detail::wide_sum sum = 0;
+    for (const entry& each : inner_) {
+        if (!ended.is_closed(each.value.share.replica)) {
+            continue;
+        }
+        ++old_entries;
+        if (const std::optional<counter_amounts> worth = worth_of(each, known)) {
+            counts = true;
+            sum += net_amount(*worth);
+        }
+        if (each.value.is_share() && (anchor == nullptr || each.value.share > anchor->value.share)) {
+            anchor = &each;
+        }
+    }
+    if (!counts) {
+        return {old_entries > 0, nullptr, {}};
+    }
+    const auto is_kept = [&](const entry& each) {
+        return !each.value.is_floor() && each.value.share == anchor->value.share;
+    };
+    const detail::wide_sum size = sum < 0 ? -sum : sum;
+    const auto amount = static_cast<std::uint64_t>(size);
+    // Shares whose sum does not fit into an entry stay as they are.
+    return {size == amount && std::cmp_less(std::ranges::count_if(inner_, is_kept), old_entries), anchor,
+            sum < 0 ? counter_amounts{0, amount} : counter_amounts{amount, 0}};
 }
 
 bool resettable_counter_store::needs_fold(const detail::fold_pass& pass) const noexcept {
-    const share_entry* const own = find_folded(pass.here);
-    if (own != nullptr || pass.is_completing) {
-        return own != nullptr && pass.is_completing && is_prepared_share(*own);
-    }
-    const former_shares former = sum_former(pass.here);
-    const detail::wide_sum higher = std::max(former.plus, former.minus);
-    return former.count >= 2 && higher > 0 && higher <= std::numeric_limits<std::int64_t>::max();
+    return pass.ended != nullptr ? plan_fold(*pass.ended).is_needed : has_floor_for(pass.here);
 }
 
-void resettable_counter_store::compact(const detail::stable_dots& stable, detail::dot_changes& changes) {
-    if (!may_compact() || !stable.contain_all(floors_)) {
-        return;
+bool resettable_counter_store::join_register(detail::plain_count& delta, causal_context& context) {
+    const detail::replica_slot slot = context.find_slot(delta.dots.writer);
+    const entry* const old = find_share(slot);
+    if (old == nullptr || old->under.counter() != context.known(slot).max() ||
+        !delta.dots.replaces(delta.dots.writer, old->under.counter())) {
+        return false;
     }
-    changes.removed.make_room_for(*this);
-    const auto drop = [&](auto& from, const std::vector<compact_dot>& dots) {
-        for (const compact_dot each : dots) {
-            from.erase(each);
-            changes.removed.push_back(each);
-        }
-    };
-    std::vector<compact_dot> reset;
-    std::array kept{detail::no_slot, detail::no_slot};
-    for (const share_entry& each : shares_) {
-        const auto& [under, share] = each;
-        const former_shares sources = is_prepared_share(each) ? sum_former(share.replica) : former_shares();
-        const bool is_needless = is_prepared_share(each) && sources.plus == 0 && sources.minus == 0;
-        detail::replica_slot& last_kept = kept[is_folded_share(share) ? 1 : 0];
-        // Drop a replica's shares in order, starting with the oldest. Only the latest stored share affects the value.
-        // If that share were dropped first, an earlier one would take effect again.
-        if (under.slot() != last_kept && (is_needless || is_reset(share)) && stable.contains(under)) {
-            reset.push_back(under);
-        } else {
-            last_kept = under.slot();
-        }
+    const bool removes_more =
+        old != inner_.begin() && (old - 1)->under >= compact_dot(slot, delta.dots.first);
+    if (removes_more) {
+        return false;
     }
-    drop(shares_, reset);
-    const auto has_share = [&](const counter_share& floor) {
-        return std::ranges::any_of(shares_, [&](const auto& each) { return applies_to(floor, each.value); });
-    };
-    std::vector<compact_dot> unused;
-    for (const auto& [under, floors] : floors_) {
-        if (std::ranges::none_of(floors.all, has_share) && !belongs_to_fold(under)) {
-            unused.push_back(under);
-        }
-    }
-    drop(floors_, unused);
-}
-
-counter_floors resettable_counter_store::floors_of_reset() const {
-    std::vector<counter_share> floors;
-    for_each_share([&](const share_entry& each) { floors.push_back(each.value); });
-    // The reset replaces the earlier ones, which may have seen deltas that have not arrived here.
-    for (const auto& [under, earlier] : floors_) {
-        floors.insert(floors.end(), earlier.all.begin(), earlier.all.end());
-    }
-    std::ranges::sort(floors, {}, detail::key_of);
-    counter_floors merged;
-    for (const counter_share& each : floors) {
-        if (merged.all.empty() || merged.all.back().replica != each.replica) {
-            merged.all.push_back(each);
-        } else if (counter_share& floor = merged.all.back(); floor.birth < each.birth) {
-            floor = each;
-        } else {
-            floor.plus = std::max(floor.plus, each.plus);
-            floor.minus = std::max(floor.minus, each.minus);
-        }
-    }
-    return merged;
+    inner_.replace(*old, {slot, delta.dots.last}, delta.entry());
+    // The intervals overlap, so this needs no memory, and cannot fail after the value has changed.
+    context.insert(slot, {delta.dots.first, delta.dots.last});
+    return true;
 }
 
 void resettable_counter_store::explain(explanation& facts, const causal_context& context) const {
-    for_each_share([&](const share_entry& each) {
-        const counter_share& share = each.value;
-        const counter_share rest = unreset(share);
-        if (is_prepared_share(each)) {
-            facts.add(explanation::verdict::loses, {}, "a fold that is not complete",
-                      {context.expand(each.under)});
-            return;
+    using enum explanation::verdict;
+    const corrections known = find_corrections();
+    std::vector<const entry*> sorted;
+    for (const entry& each : inner_) {
+        sorted.push_back(&each);
+    }
+    std::ranges::sort(sorted, {}, [&](const entry* each) { return context.expand(each->under); });
+    for (const entry* const each : sorted) {
+        const counter_entry& value = each->value;
+        const std::string writer = detail::replica_text(value.share.replica);
+        const dot under = context.expand(each->under);
+        if (value.is_sum()) {
+            facts.add(stands, {}, fmt::format("a fold into the share of {}", writer), {under});
+        } else if (value.is_floor()) {
+            facts.add(stands, {},
+                      fmt::format("a reset that has seen {} of {}", amounts_text(value.floor), writer),
+                      {under});
+        } else {
+            const std::optional<counter_amounts> worth = worth_of(*each, known);
+            facts.add(worth ? stands : loses, amounts_text(worth.value_or(counter_amounts())),
+                      worth == value.total ? "" : amounts_text(value.total) + " before resets and folds",
+                      {under});
         }
-        facts.add(is_reset(share) ? explanation::verdict::loses : explanation::verdict::stands,
-                  fmt::format("+{} -{}", rest.plus, rest.minus),
-                  fmt::format("the part of +{} -{} that was not reset", share.plus, share.minus),
-                  {context.expand(each.under)});
-    });
-    for (const auto& [under, floors] : floors_) {
-        facts.add(explanation::verdict::stands, {},
-                  fmt::format("a {} (replicas whose totals it has seen: {})",
-                              belongs_to_fold(under) ? "fold" : "reset", floors.all.size()),
-                  {context.expand(under)});
     }
 }
 
-template <class Value>
-void resettable_counter_store::editor::insert(part<Value> to, compact_dot minted, Value value) {
-    (mine_.*to).insert(minted, value);
-    edit_.mine.added.push_back(minted);
-    (delta_.*to).insert(edit_.in_delta(minted), std::move(value));
-    edit_.delta.added.push_back(edit_.in_delta(minted));
+resettable_counter_store resettable_counter_store::read(byte_reader& in, const causal_context& context) {
+    resettable_counter_store made;
+    for (std::size_t left = in.read_count(4, "entries of a counter"); left > 0; --left) {
+        const std::size_t start = in.position();
+        const compact_dot under = detail::read_dot(in, context);
+        if (!made.empty() && under <= (made.inner_.end() - 1)->under) {
+            byte_reader::fail_at(start, "dots in ascending order, each once");
+        }
+        counter_entry value = counter_entry::read(in);
+        if (value.is_share()) {
+            value.share = context.expand(under);
+            if (value.age >= under.counter()) {
+                byte_reader::fail_at(start, "a share that began at a dot");
+            }
+        }
+        made.inner_.insert(under, std::move(value));
+    }
+    return made;
 }
 
-template <class Value>
-void resettable_counter_store::editor::erase(part<Value> from, compact_dot under) {
+void resettable_counter_store::editor::refuse(const char* call, std::int64_t amount) {
+    throw_error(errc::counter_overflow,
+                fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit", call,
+                            detail::unsigned_amount(call, amount)));
+}
+
+void resettable_counter_store::editor::insert(compact_dot minted, const counter_entry& added) {
+    mine_.inner_.insert(minted, added);
+    edit_.mine.added.push_back(minted);
+    const compact_dot in_delta = edit_.in_delta(minted);
+    delta_.inner_.insert(in_delta, added);
+    edit_.delta.added.push_back(in_delta);
+}
+
+void resettable_counter_store::editor::erase(compact_dot under) {
     edit_.supersede(under);
     const compact_dot in_delta = edit_.in_delta(under);
-    edit_.mine.removed.push_back(under);
-    (mine_.*from).erase(under);
-    if ((delta_.*from).find(in_delta) != nullptr) {
+    if (mine_.inner_.find(under) != nullptr) {
+        edit_.mine.removed.push_back(under);
+        mine_.inner_.erase(under);
+    }
+    if (delta_.inner_.find(in_delta) != nullptr) {
         edit_.delta.removed.push_back(in_delta);
-        (delta_.*from).erase(in_delta);
+        delta_.inner_.erase(in_delta);
     }
 }
 
-void resettable_counter_store::editor::count(const char* what, std::int64_t amount,
-                                             std::int64_t counter_share::* side) {
-    if (amount < 0) {
-        throw_error(errc::negative_amount,
-                    fmt::format("{}: expected an amount of at least 0, found {}", what, amount));
+void resettable_counter_store::editor::erase_with_names(const entry& gone) {
+    for (const dot& named : removals_of(gone.value)) {
+        erase(edit_.repeat_removal(named));
     }
+    erase(gone.under);
+}
+
+bool resettable_counter_store::editor::try_add(std::int64_t amount) {
     if (amount == 0) {
-        return;
+        return true;
     }
-    const auto own = std::ranges::find_if(mine_.shares_, [&](const share_entry& each) {
-        return each.under.slot() == edit_.here() && !is_folded_share(each.value);
-    });
-    counter_share share;
-    bool begins = true;
-    compact_dot before;
-    if (own != mine_.shares_.end()) {
-        before = own->under;
-        begins = mine_.is_reset(own->value);
-        if (!begins) {
-            share = own->value;
+    const auto side = amount > 0 ? &counter_amounts::plus : &counter_amounts::minus;
+    const auto units =
+        amount > 0 ? static_cast<std::uint64_t>(amount) : 0 - static_cast<std::uint64_t>(amount);
+    const entry* old = mine_.find_share(edit_.here());
+    if (old != nullptr && old->value.total.*side > std::numeric_limits<std::uint64_t>::max() - units) {
+        return false;
+    }
+    const replica_id writer = here();
+    if (mine_.inner_.size() > (old != nullptr ? 1U : 0U) && mine_.has_floor_for(writer)) [[unlikely]] {
+        absorb_floors();
+        old = mine_.find_share(edit_.here());
+    }
+    const compact_dot minted = edit_.mint();
+    counter_entry next{{writer, minted.counter()}};
+    if (old == nullptr) {
+        next.total.*side = units;
+        insert(minted, next);
+        return true;
+    }
+    next.age = old->value.age + (minted.counter() - old->under.counter());
+    next.total = old->value.total;
+    next.floor = old->value.floor;
+    next.total.*side += units;
+    const compact_dot replaced = old->under;
+    const compact_dot in_delta = edit_.in_delta(minted);
+    edit_.supersede(replaced);
+    edit_.mine.removed.push_back(replaced);
+    mine_.inner_.replace(*old, minted, next);
+    edit_.mine.added.push_back(minted);
+    if (const entry* const sent = delta_.find_share(in_delta.slot());
+        sent != nullptr && sent->under.counter() == replaced.counter()) {
+        edit_.delta.removed.push_back(sent->under);
+        delta_.inner_.replace(*sent, in_delta, next);
+    } else {
+        delta_.inner_.insert(in_delta, next);
+    }
+    edit_.delta.added.push_back(in_delta);
+    return true;
+}
+
+// The functions below insert before they erase, so that an exception neither loses a count nor brings one back.
+
+void resettable_counter_store::editor::absorb_floors() {
+    const replica_id writer = here();
+    const resettable_counter_store before = mine_;
+    const corrections known = before.find_corrections();
+    for (const entry& each : before.inner_) {
+        if (each.under.slot() != edit_.here() || !before.worth_of(each, known)) {
+            continue;
+        }
+        if (const counter_amounts floor = floor_of(each, known); floor != each.value.total) {
+            const compact_dot minted = edit_.mint();
+            const std::uint64_t age = minted.counter() - each.value.birth().counter;
+            insert(minted, {{writer, minted.counter()}, age, each.value.total, floor});
         }
     }
-    if (amount > std::numeric_limits<std::int64_t>::max() - share.*side) {
-        throw_error(errc::counter_overflow,
-                    fmt::format("{} by {}: the total would exceed 2^63 - 1; it is {} now", what, amount,
-                                share.*side));
+    for (const bool is_floor : {false, true}) {
+        for (const entry& each : before.inner_) {
+            if (each.value.share.replica == writer && each.value.is_floor() == is_floor) {
+                erase_with_names(each);
+            }
+        }
     }
-    share.*side += amount;
-
-    const compact_dot minted = edit_.mint();
-    if (begins) {
-        share.replica = edit_.context().replica(minted.slot());
-        share.birth = std::max(minted.counter(), first_birth_above(mine_.floors_, share.replica));
-    }
-    if (own != mine_.shares_.end()) {
-        erase(&resettable_counter_store::shares_, before);
-    }
-    insert(&resettable_counter_store::shares_, minted, share);
 }
 
 void resettable_counter_store::editor::reset() {
-    if (!mine_.is_present()) {
+    if (std::ranges::none_of(mine_.inner_, [](const entry& each) { return each.value.is_share(); })) {
         return;
     }
-    counter_floors floors = mine_.floors_of_reset();
-    const compact_dot minted = edit_.mint();
-    std::vector<compact_dot> earlier;
-    mine_.floors_.for_each_dot([&](compact_dot each) { earlier.push_back(each); });
-    for (const compact_dot before : earlier) {
-        erase(&resettable_counter_store::floors_, before);
+    const replica_id writer = here();
+    const auto before = mine_.inner_;
+    for (const auto& [under, value] : before) {
+        if (value.is_share() && under.slot() != edit_.here()) {
+            insert(edit_.mint(), {value.share, value.age, {}, value.total});
+        }
     }
-    insert(&resettable_counter_store::floors_, minted, std::move(floors));
+    for (const entry& each : before) {
+        if (each.value.is_share()) {
+            erase(each.under);
+        }
+    }
+    // A sum without its anchor is left to the next fold. A receiver that still has the anchor would otherwise count
+    // that share again, without the floors that the sum has replaced.
+    const auto has_anchor = [&](const counter_entry& sum) {
+        return std::ranges::any_of(before, [&](const entry& each) {
+            return each.value.is_share() && each.value.share == sum.share;
+        });
+    };
+    // This writer has no share left, so its own floors can go, too.
+    for (const entry& each : before) {
+        if (each.value.is_sum() ? has_anchor(each.value)
+                                : each.value.is_floor() && each.value.share.replica == writer) {
+            erase_with_names(each);
+        }
+    }
 }
 
 void resettable_counter_store::editor::fold(detail::fold_pass& pass) {
-    if (pass.is_completing) {
-        return complete_fold(pass.here);
+    if (pass.counters_left > 0) {
+        --pass.counters_left;
+        pass.ended != nullptr ? fold_ended(*pass.ended) : absorb_floors();
     }
-    if (pass.counters_left == 0) {
-        return;
-    }
-    --pass.counters_left;
-    const former_shares former = mine_.sum_former(pass.here);
-    const compact_dot minted = edit_.mint();
-    insert(&resettable_counter_store::shares_, minted,
-           counter_share{{pass.here.node, pass.here.incarnation | folded_share_bit},
-                         minted.counter(),
-                         static_cast<std::int64_t>(former.plus),
-                         static_cast<std::int64_t>(former.minus)});
 }
 
-void resettable_counter_store::editor::complete_fold(const replica_id& here) {
-    const share_entry prepared = *mine_.find_folded(here);
-    const former_shares former = mine_.sum_former(here);
-    if (mine_.unreset(prepared.value) != prepared.value || former.plus != prepared.value.plus ||
-        former.minus != prepared.value.minus) {
-        return erase(&resettable_counter_store::shares_, prepared.under);
-    }
-    // A process that was fenced may still send a higher total, or complete its own fold. With these floors, which
-    // stay until the next fold, only the part that was not folded counts.
-    counter_floors floors;
-    mine_.for_each_share([&](const share_entry& each) {
-        if (is_former_share(each.value, here) && (!is_folded_share(each.value) || is_prepared_share(each))) {
-            floors.all.push_back(each.value);
+void resettable_counter_store::editor::fold_ended(const dot_vector& ended) {
+    const fold_plan plan = mine_.plan_fold(ended);
+    const dot anchor = plan.anchor != nullptr ? plan.anchor->value.share : dot();
+    std::vector<compact_dot> removed;
+    std::vector<dot> names;
+    for (const entry& each : mine_.inner_) {
+        if (&each == plan.anchor || !ended.is_closed(each.value.share.replica)) {
+            continue;
         }
-    });
-    std::ranges::sort(floors.all, {}, detail::key_of);
-    std::vector<compact_dot> replaced{prepared.under};
-    for (const share_entry& each : mine_.shares_) {
-        if (is_former_share(each.value, here)) {
-            replaced.push_back(each.under);
+        for (const dot& named : removals_of(each.value)) {
+            if (named != anchor) {
+                removed.push_back(edit_.repeat_removal(named));
+            }
         }
+        removed.push_back(each.under);
+        names.push_back(edit_.context().expand(each.under));
     }
-    std::vector<compact_dot> outdated;
-    for (const auto& [under, earlier] : mine_.floors_) {
-        if (mine_.belongs_to_fold(under) && is_former_share(earlier.all.front(), here)) {
-            outdated.push_back(under);
-        }
+    PHOENIX_ASSERT(plan.is_needed && !names.empty(), "a fold replaces something", names.size());
+    // Nothing may fail between the insertion of the sum and the last removal, or shares would count twice.
+    edit_.prepare_removal(removed);
+    if (plan.anchor != nullptr) {
+        std::ranges::sort(names);
+        const counter_entry sum{
+            anchor, 0, plan.sum, {}, std::make_shared<const std::vector<dot>>(std::move(names))};
+        insert(edit_.mint(), sum);
     }
-    insert(&resettable_counter_store::shares_, edit_.mint(), prepared.value);
-    // Minted in any case, so that belongs_to_fold() cannot mistake a later reset for these floors.
-    if (const compact_dot next = edit_.mint(); !floors.all.empty()) {
-        insert(&resettable_counter_store::floors_, next, std::move(floors));
-    }
-    for (const compact_dot each : replaced) {
-        erase(&resettable_counter_store::shares_, each);
-    }
-    for (const compact_dot each : outdated) {
-        erase(&resettable_counter_store::floors_, each);
+    for (const compact_dot each : removed) {
+        erase(each);
     }
 }
 

@@ -171,16 +171,6 @@ BOOST_AUTO_TEST_CASE(a_node_that_decompresses_frames_must_accept_a_window) {
                     "welcome.compression_window_bytes: expected 4096 or more, found 4095"));
 }
 
-BOOST_AUTO_TEST_CASE(uncovered_batches_belong_to_their_row_and_are_sorted_and_few) {
-    const auto with = [](std::vector<vector_entry> uncovered) {
-        return members{{{.node = 1, .uncovered = std::move(uncovered)}}};
-    };
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, with({{{2, 1}, 1}})), "a row's node"));
-    BOOST_TEST(
-        says(encoding_refusal(errc::malformed_message, with({{{1, 2}, 1}, {{1, 1}, 1}})), "ascending"));
-    BOOST_TEST(says(encoding_refusal(errc::limit_exceeded, with(std::vector<vector_entry>(9))), "at most 8"));
-}
-
 BOOST_AUTO_TEST_CASE(a_message_larger_than_the_frame_limit_is_refused) {
     std::vector<vector_entry> has;
     for (std::uint64_t node = 0; node < 50; ++node) {
@@ -217,7 +207,6 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 10);
     BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 128);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 31);
-    BOOST_TEST(static_cast<int>(frame_kind::watermark) == 32);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 130);
     BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 29);
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 132);

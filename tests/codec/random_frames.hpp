@@ -105,7 +105,8 @@ public:
     [[nodiscard]] batch_head some_head() {
         const std::uint64_t first = 1 + number() / 2;
         const std::uint64_t last = first + number() / 4;
-        return {some_identity(), first, last, some_stamp(), coin() ? last + number() / 8 : 0};
+        return {some_identity(), first, last, some_stamp(), coin() ? last + number() / 8 : 0,
+                number() / 2,    coin()};
     }
 
     using entries = std::map<std::pair<std::uint64_t, std::vector<std::byte>>, std::vector<std::byte>>;
@@ -207,16 +208,9 @@ inline void mend(welcome& message, random_frames& /*from*/) {
     mend(message.formats);
 }
 
-inline void mend(members& message, random_frames& from) {
+inline void mend(members& message, random_frames& /*from*/) {
     sort_by(message.rows, &member::node);
     mend(message.formats);
-    for (member& row : message.rows) {
-        row.exclusion = member::exclusion_max >> from.below(32);
-        row.uncovered.clear();
-        for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
-            row.uncovered.push_back({{row.node, 100 - life}, from.number()});
-        }
-    }
 }
 
 inline void mend(clock_readings& message, random_frames& /*from*/) {

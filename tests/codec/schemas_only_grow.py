@@ -38,8 +38,8 @@ CHANGES = (
     (r"messages: ulong", "messages: ulong = 5", "default"),
     (r"(messages: ulong;\n)\}", r"\1  bytes: ulong;\n}", ""),
     (r"keys: \[ubyte\];", 'keys: [ubyte] (nested_flatbuffer: "Behind");', "nested buffer"),
-    (r"(since: ulong;\n)\}", r"\1  inner: Behind;\n}", "TransferRequest.inner holds tables"),
-    (r"(since: ulong;\n)\}", r"\1  inner: [string];\n}", "TransferRequest.inner holds tables"),
+    (r"(can_resume: bool;\n)\}", r"\1  inner: Behind;\n}", "TransferRequest.inner holds tables"),
+    (r"(can_resume: bool;\n)\}", r"\1  inner: [string];\n}", "TransferRequest.inner holds tables"),
     (r"table Behind", "table Ahead {\n  has: [VectorEntry];\n}\n\ntable Behind", ""),
 )
 

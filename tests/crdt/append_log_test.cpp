@@ -165,6 +165,8 @@ BOOST_AUTO_TEST_CASE(a_late_entry_that_is_trimmed_at_once_is_a_gap_even_after_co
 }
 
 BOOST_AUTO_TEST_CASE(a_cursor_outlasts_removal_collection_and_a_new_log) {
+    dot_clock clock{.writer = alice};
+    const dot_clock::scope writing(clock);
     letters writer;
     letters reader = writer.append(alice, 'a');
     log_cursor cursor;
@@ -179,7 +181,7 @@ BOOST_AUTO_TEST_CASE(a_cursor_outlasts_removal_collection_and_a_new_log) {
     (void)writer.trim(cursor);
     writer.collect(writer, alice);
     letters again;
-    again.start_above(writer.start());
+    clock.close();
     (void)again.append(alice, 'd');
     (void)again.append(bob, 'e');
     BOOST_TEST(read_on(again, cursor) == "de");

@@ -11,6 +11,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>

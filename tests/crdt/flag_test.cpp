@@ -302,8 +302,8 @@ BOOST_AUTO_TEST_CASE(explains_its_value) {
     BOOST_TEST(to_string(explain(flag)) == "stands enabled by 1.10:1 2.10:1\n");
     (void)flag.disable(alice);
     BOOST_TEST(to_string(explain(flag)) == "stands disabled (no enable is in effect)\n"
-                                           "gone: 1.10:1 (writes removed or superseded: 1)\n"
-                                           "gone: 2.10:1 (writes removed or superseded: 1)\n");
+                                           "gone: 1.10:1 (dots removed, superseded or skipped: 1)\n"
+                                           "gone: 2.10:1 (dots removed, superseded or skipped: 1)\n");
 
     disable_wins_flag gate;
     BOOST_TEST(to_string(explain(gate)) == "stands enabled (no disable is in effect)\n");

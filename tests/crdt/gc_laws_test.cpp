@@ -25,48 +25,51 @@ enum class mistake {
     collects_live_data,
     collects_unstable_removals,
     collects_nothing,
-    collects_without_raising_start,
-    reuses_the_bound,
-    lowers_start,
-    encodes_start,
-    joins_start,
+    ignores_the_clock,
     denies_garbage,
     always_has_garbage,
     removes_only_its_own,
     removes_without_delta,
     removes_unseen_writes,
     is_removed_too_early,
-    keep_only_removes,
-    keep_only_drops_removals,
-    keep_only_mixes_incarnations,
-    forgets_removed_writers,
-    retires_live_data,
-    retires_without_delta,
-    prepared_share_counts,
-    removal_misses_prepared_share,
-    completes_despite_changes,
-    never_completes,
+    forgets_live_data,
+    forgets_beyond_the_watermark,
+    forgets_nothing,
+    forgotten_is_empty,
+    short_forgotten_is_empty,
+    forgotten_ignores_the_watermark,
+    tidies_live_data,
+    tidies_without_delta,
+    sum_counts_twice,
+    sum_has_no_anchor,
+    never_folds,
 };
 
 /// A sum of payments, with an entry for each. It satisfies all concepts of gc.hpp.
 template <mistake Wrong>
 class takings {
 public:
+    static constexpr bool forgets_alone = true;
+
     takings pay(const replica_id& here, std::uint64_t amount) {
-        return joined(single(next_key(here), amount, counted));
+        takings delta;
+        delta.entries_[next_key(here)] = {amount, {}};
+        return joined(delta);
     }
 
     [[nodiscard]] std::uint64_t observe() const {
-        return sum([](const key&) { return true; });
+        std::uint64_t all = 0;
+        for (const auto& [at, each] : entries_) {
+            all += counts(each) ? each.first : 0;
+        }
+        return all;
     }
 
     void join(const takings& theirs) {
         for (const auto& [at, other] : theirs.entries_) {
-            auto& [amount, stage] = entries_[at];
-            stage = std::max(stage, other.second);
-            amount = stage == removed ? 0 : std::max(amount, other.first);
+            entry& mine = entries_.try_emplace(at, other).first->second;
+            mine = mine.first == 0 || other.first == 0 ? entry() : std::max(mine, other);
         }
-        start_ = Wrong == mistake::joins_start ? theirs.start_ : start_;
     }
 
     [[nodiscard]] bool leq(const takings& theirs) const {
@@ -75,30 +78,23 @@ public:
         return both == theirs;
     }
 
-    friend bool operator==(const takings& a, const takings& b) { return a.entries_ == b.entries_; }
+    friend bool operator==(const takings&, const takings&) = default;
 
-    void write(byte_writer& out) const {
-        write_value(out, entries_);
-        if (Wrong == mistake::encodes_start) {
-            out.write_varint(start_);
-        }
-    }
+    void write(byte_writer& out) const { write_value(out, entries_); }
 
     [[nodiscard]] static takings read(byte_reader& in) {
         takings made;
         made.entries_ = read_value<decltype(entries_)>(in);
-        made.start_ = Wrong == mistake::encodes_start ? in.read_varint() : 0;
         return made;
     }
 
     takings remove_all(const replica_id& here) {
         takings delta;
         for (const auto& [at, each] : entries_) {
-            if ((Wrong != mistake::removes_only_its_own || at.first == here) &&
-                (Wrong != mistake::removal_misses_prepared_share || each.second != prepared)) {
+            if (Wrong != mistake::removes_only_its_own || at.first == here) {
                 const std::uint64_t number =
                     Wrong == mistake::removes_unseen_writes ? at.second + 1 : at.second;
-                delta.entries_[at] = delta.entries_[{at.first, number}] = {0, removed};
+                delta.entries_[at] = delta.entries_[{at.first, number}] = {};
             }
         }
         join(delta);
@@ -109,106 +105,103 @@ public:
         return observe() <= (Wrong == mistake::is_removed_too_early ? 1 : 0);
     }
 
-    [[nodiscard]] used_numbers start() const { return {.dots = start_}; }
-
-    void start_above(const used_numbers& used) {
-        start_ = Wrong == mistake::lowers_start ? used.dots : std::max(start_, used.dots);
-    }
-
-    void keep_only(std::span<const replica_id> writers) {
-        for (auto each = entries_.begin(); each != entries_.end();) {
-            const replica_id writer = each->first.first;
-            const bool is_listed = std::ranges::any_of(writers, [&](const replica_id& id) {
-                return Wrong == mistake::keep_only_mixes_incarnations ? id.node == writer.node : id == writer;
-            });
-            if (is_listed || (each->second.second == removed && Wrong != mistake::keep_only_drops_removals)) {
-                ++each;
-            } else if (Wrong == mistake::keep_only_removes) {
-                (each++)->second = {0, removed};
-            } else {
-                each = entries_.erase(each);
-            }
-        }
-    }
-
     [[nodiscard]] bool has_garbage() const {
         const bool has_any =
-            std::ranges::any_of(entries_, [](const auto& each) { return each.second.first == 0; });
+            std::ranges::any_of(entries_, [this](const auto& each) { return !counts(each.second); });
         return Wrong == mistake::always_has_garbage || (has_any && Wrong != mistake::denies_garbage);
     }
 
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
-        return std::ranges::any_of(entries_, [&](const auto& each) {
-            return each.first.first == writer &&
-                   (Wrong != mistake::forgets_removed_writers || each.second.first > 0);
-        });
-    }
-
-    void collect(const takings& stable, const replica_id& here) {
+    void collect(const takings& stable, const replica_id& /*here*/) {
         const auto earlier = Wrong == mistake::collects_unstable_removals ? entries_ : stable.entries_;
         for (const auto& [at, each] : earlier) {
             if (each.first == 0 && Wrong != mistake::collects_nothing) {
-                const bool raises = at.first == here && Wrong != mistake::collects_without_raising_start;
-                start_ = std::max(start_, raises ? at.second : 0);
-                entries_.erase(at);
-                if (Wrong == mistake::collects_live_data) {
-                    entries_.erase({at.first, at.second + 1});
-                }
+                drop(at, Wrong == mistake::collects_live_data);
             }
         }
     }
 
-    /// Removes the shares of folds that were never completed.
-    takings retire(const replica_id& here, const takings& stable) {
-        if (!leq(stable) || (!is_removed() && Wrong != mistake::retires_live_data)) {
-            return {};
+    void forget(const takings& earlier, const dot_vector& watermark) {
+        for (const auto& [at, each] : decltype(entries_)(earlier.entries_)) {
+            const bool is_covered =
+                at.second <= watermark.at(at.first) || Wrong == mistake::forgets_beyond_the_watermark;
+            if (each.first == 0 && is_covered && Wrong != mistake::forgets_nothing) {
+                drop(at, Wrong == mistake::forgets_live_data);
+            }
         }
-        const takings delta = remove_all(here);
-        return Wrong == mistake::retires_without_delta ? takings() : delta;
     }
 
-    takings prepare_fold(const replica_id& here) {
-        const std::uint64_t amount = former_sum(here);
-        const std::uint8_t stage = Wrong == mistake::prepared_share_counts ? counted : prepared;
-        return amount == 0 ? takings() : joined(single(next_key(here), amount, stage));
+    [[nodiscard]] takings forgotten(const dot_vector& watermark, const takings& other) const {
+        takings delta;
+        for (const auto& [at, each] : other.entries_) {
+            const bool is_covered =
+                at.second <= watermark.at(at.first) || Wrong == mistake::forgotten_ignores_the_watermark;
+            if (is_covered && !entries_.contains(at) && Wrong != mistake::forgotten_is_empty) {
+                delta.entries_[at] = {};
+            }
+        }
+        return delta;
     }
 
-    takings complete_fold(const replica_id& here) {
-        const auto share = std::ranges::find_if(entries_, [&](const auto& each) {
-            return each.first.first == here && each.second.second == prepared;
-        });
-        if (share == entries_.end() || Wrong == mistake::never_completes) {
-            return {};
+    /// The laws pass no closed entries to this form. A real type would store intervals.
+    [[nodiscard]] takings forgotten(const dot_vector& watermark) const {
+        takings all;
+        for (const auto& [writer, last] : watermark) {
+            for (std::uint64_t number = 1; number <= last && Wrong != mistake::short_forgotten_is_empty;
+                 ++number) {
+                all.entries_[{writer, number}] = {};
+            }
         }
-        const std::uint64_t amount = share->second.first;
-        if (amount != former_sum(here) && Wrong != mistake::completes_despite_changes) {
-            return joined(single(share->first, 0, removed));
-        }
-        takings delta = single(share->first, amount, counted);
+        return forgotten(watermark, all);
+    }
+
+    /// Removes the sums whose anchors are gone.
+    takings tidy(const replica_id& /*here*/) {
+        takings delta;
         for (const auto& [at, each] : entries_) {
-            if (is_former(at, here)) {
-                delta.entries_[at] = {0, removed};
+            if (each.first > 0 && (!counts(each) || Wrong == mistake::tidies_live_data)) {
+                delta.entries_[at] = {};
             }
         }
+        join(delta);
+        return Wrong == mistake::tidies_without_delta ? takings() : delta;
+    }
+
+    /// Keeps one payment of an ended replica as the anchor, and replaces the others and all sums by a new sum.
+    takings fold(const replica_id& here, const dot_vector& ended) {
+        takings delta;
+        entry sum;
+        bool is_needed = false;
+        for (const auto& [at, each] : entries_) {
+            const bool is_sum = each.second != key();
+            if (!counts(each) || (!is_sum && !ended.is_closed(at.first))) {
+                continue;
+            }
+            if (!is_sum && sum.second == key()) {
+                sum.second = at;
+                sum.first += Wrong == mistake::sum_counts_twice ? each.first : 0;
+            } else {
+                is_needed = is_needed || !is_sum;
+                sum.first += each.first;
+                delta.entries_[at] = {};
+            }
+        }
+        if (!is_needed || Wrong == mistake::never_folds) {
+            return {};
+        }
+        delta.entries_[next_key(here)] = {sum.first,
+                                          Wrong == mistake::sum_has_no_anchor ? key() : sum.second};
         return joined(delta);
     }
 
 private:
     using key = std::pair<replica_id, std::uint64_t>;
+    /// The amount, which is 0 once it is removed, and the anchor if the entry is a sum.
+    using entry = std::pair<std::uint64_t, key>;
 
-    /// The stages of an entry.
-    static constexpr std::uint8_t prepared = 0;
-    static constexpr std::uint8_t counted = 1;
-    static constexpr std::uint8_t removed = 2;
-
-    [[nodiscard]] static takings single(const key& at, std::uint64_t amount, std::uint8_t stage) {
-        takings made;
-        made.entries_[at] = {amount, stage};
-        return made;
-    }
-
-    [[nodiscard]] static bool is_former(const key& at, const replica_id& here) {
-        return at.first.node == here.node && at.first < here;
+    [[nodiscard]] bool counts(const entry& each) const {
+        const auto anchor = entries_.find(each.second);
+        return each.first > 0 &&
+               (each.second == key() || (anchor != entries_.end() && anchor->second.first > 0));
     }
 
     takings joined(const takings& delta) {
@@ -216,35 +209,28 @@ private:
         return delta;
     }
 
+    void drop(const key& at, bool drops_next) {
+        entries_.erase(at);
+        if (const auto next = entries_.upper_bound(at); drops_next && next != entries_.end()) {
+            entries_.erase(next);
+        }
+    }
+
     [[nodiscard]] key next_key(const replica_id& here) const {
-        std::uint64_t last = Wrong == mistake::reuses_the_bound && start_ > 0 ? start_ - 1 : start_;
+        std::uint64_t last = 0;
         for (const auto& [at, each] : entries_) {
             last = std::max(last, at.first == here ? at.second : 0);
         }
-        return {here, last + 1};
+        dot_clock* const clock = dot_clock::of(here);
+        return {here, clock != nullptr && Wrong != mistake::ignores_the_clock ? clock->next(last) : last + 1};
     }
 
-    [[nodiscard]] std::uint64_t sum(auto is_chosen) const {
-        std::uint64_t all = 0;
-        for (const auto& [at, each] : entries_) {
-            all += each.second == counted && is_chosen(at) ? each.first : 0;
-        }
-        return all;
-    }
-
-    [[nodiscard]] std::uint64_t former_sum(const replica_id& here) const {
-        return sum([&](const key& at) { return is_former(at, here); });
-    }
-
-    /// The amount and the stage of each payment or share. The amount is 0 once it is removed.
-    std::map<key, std::pair<std::uint64_t, std::uint8_t>> entries_;
-    std::uint64_t start_ = 0;
+    std::map<key, entry> entries_;
 };
 
 using sound_takings = takings<mistake::none>;
 
-static_assert(removable<sound_takings> && attributable<sound_takings> && retiring<sound_takings> &&
-              foldable<sound_takings>);
+static_assert(forgets_alone<sound_takings> && tidyable<sound_takings> && foldable<sound_takings>);
 
 template <class T>
 laws::subject<T> payments() {
@@ -291,7 +277,7 @@ std::string report_on() {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_correct_type_satisfies_every_law) {
-    BOOST_TEST(laws::gc_laws(payments<sound_takings>()).size() == 12U);
+    BOOST_TEST(laws::gc_laws(payments<sound_takings>()).size() == 11U);
     testing::laws_hold(payments<sound_takings>());
     using timed = expiring<sound_takings>;
     testing::laws_hold<timed>({.mutate = [](timed& state, const replica_id& here, laws::random_source&) {
@@ -305,9 +291,8 @@ BOOST_AUTO_TEST_CASE(mistakes_in_collection_are_found) {
     expect_broken<mistake::collects_nothing>("forgetting");
     expect_broken<mistake::denies_garbage>("has_garbage");
     expect_broken<mistake::always_has_garbage>("has_garbage");
-    expect_broken<mistake::forgets_removed_writers>("has_writes_of");
-    expect_broken<mistake::retires_live_data>("retire");
-    expect_broken<mistake::retires_without_delta>("retire");
+    expect_broken<mistake::tidies_live_data>("tidy");
+    expect_broken<mistake::tidies_without_delta>("tidy");
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_in_removal_are_found) {
@@ -315,24 +300,25 @@ BOOST_AUTO_TEST_CASE(mistakes_in_removal_are_found) {
     expect_broken<mistake::removes_without_delta>("remove_all");
     expect_broken<mistake::is_removed_too_early>("remove_all");
     expect_broken<mistake::removes_unseen_writes>("concurrent_writes");
-    expect_broken<mistake::keep_only_removes>("keep_only");
-    expect_broken<mistake::keep_only_drops_removals>("keep_only");
-    expect_broken<mistake::keep_only_mixes_incarnations>("keep_only");
 }
 
-BOOST_AUTO_TEST_CASE(mistakes_in_creating_an_object_again_are_found) {
-    expect_broken<mistake::collects_without_raising_start>("twin");
-    expect_broken<mistake::reuses_the_bound>("twin");
-    expect_broken<mistake::lowers_start>("start");
-    expect_broken<mistake::encodes_start>("start");
-    expect_broken<mistake::joins_start>("start");
+BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_is_found) {
+    expect_broken<mistake::ignores_the_clock>("twin");
+}
+
+BOOST_AUTO_TEST_CASE(mistakes_in_forgetting_are_found) {
+    expect_broken<mistake::forgets_live_data>("watermark");
+    expect_broken<mistake::forgets_beyond_the_watermark>("watermark");
+    expect_broken<mistake::forgets_nothing>("forgets_alone");
+    expect_broken<mistake::forgotten_is_empty>("watermark");
+    expect_broken<mistake::short_forgotten_is_empty>("watermark");
+    expect_broken<mistake::forgotten_ignores_the_watermark>("watermark");
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_in_folding_are_found) {
-    expect_broken<mistake::prepared_share_counts>("folding");
-    expect_broken<mistake::removal_misses_prepared_share>("folding");
-    expect_broken<mistake::completes_despite_changes>("folding");
-    expect_broken<mistake::never_completes>("folding");
+    expect_broken<mistake::sum_counts_twice>("folding");
+    expect_broken<mistake::sum_has_no_anchor>("folding");
+    expect_broken<mistake::never_folds>("folding");
 }
 
 BOOST_AUTO_TEST_CASE(a_take_over_that_makes_new_rights_is_found) {
@@ -367,7 +353,7 @@ BOOST_AUTO_TEST_CASE(the_counterexample_is_short_and_shows_the_states) {
         laws::check_gc(payments<takings<mistake::collects_live_data>>(), {.cases = 100});
     const std::string& shown = found.find("collection")->counterexample;
     BOOST_TEST(std::ranges::count(shown, '\n') <= 12, shown);
-    for (const char* const part : {"calls remove_all()", " collect", "before = ", "stable = ", "after = "}) {
+    for (const char* const part : {"replica ", " collect", "before = ", "stable = ", "after = "}) {
         BOOST_TEST(shown.find(part) != std::string::npos, shown);
     }
 }
@@ -381,11 +367,15 @@ BOOST_AUTO_TEST_CASE(an_incomplete_concept_is_reported) {
         bool has_garbage() { return number > 0; }
 
         void collect(const misspelt&, const replica_id&) {}
+
+        void forget(const misspelt&, const dot_vector&) {}
+
+        [[nodiscard]] misspelt forgoten(const dot_vector&) const { return *this; }
     };
 
     const std::string shown = report_on<misspelt>();
-    for (const char* const part :
-         {"gc_members: BROKEN", "T remove_all(", "has_garbage() const", "keep_only("}) {
+    for (const char* const part : {"gc_members: BROKEN", "T remove_all(", "has_garbage() const",
+                                   "T forgotten(", "bool forgets_alone"}) {
         BOOST_TEST(shown.find(part) != std::string::npos, shown);
     }
     BOOST_TEST(shown.find("collect(") == std::string::npos, shown);

@@ -277,8 +277,8 @@ BOOST_AUTO_TEST_CASE(explains_its_values) {
     BOOST_TEST(to_string(explain(c.second)) == "stands \"a\" by 1.10:1 (one of 2 concurrent writes)\n"
                                                "stands \"b\" by 2.10:1 (one of 2 concurrent writes)\n");
     (void)c.second.clear(carol);
-    BOOST_TEST(to_string(explain(c.second)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
-                                               "gone: 2.10:1 (writes removed or superseded: 1)\n");
+    BOOST_TEST(to_string(explain(c.second)) == "gone: 1.10:1 (dots removed, superseded or skipped: 1)\n"
+                                               "gone: 2.10:1 (dots removed, superseded or skipped: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(works_under_a_map_key) {

@@ -432,8 +432,8 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)testing::compact(mine, first_of({{alice, 2}}));
     BOOST_TEST(to_string(explain(mine)) == "stands \"milk\" by 1.10:2 (stable)\n"
                                            "stands \"rum\" by 2.10:2 (operations seen before it: 3)\n"
-                                           "gone: 1.10:1 (writes removed or superseded: 1)\n"
-                                           "gone: 2.10:1 (writes removed or superseded: 1)\n");
+                                           "gone: 1.10:1 (dots removed, superseded or skipped: 1)\n"
+                                           "gone: 2.10:1 (dots removed, superseded or skipped: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(operations_survive_a_round_trip) {

@@ -484,7 +484,7 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)set.add(alice, "milk");
     (void)set.remove(bob, "milk");
     BOOST_TEST(to_string(explain(set)) ==
-               "stands \"tea\" by 1.10:1\ngone: 1.10:2 (writes removed or superseded: 1)\n");
+               "stands \"tea\" by 1.10:1\ngone: 1.10:2 (dots removed, superseded or skipped: 1)\n");
     BOOST_TEST(to_json(explain(set)).find(R"({"where":"","outcome":"stands","value":"\"tea\"","why":"")") ==
                0U);
 }

@@ -458,8 +458,8 @@ BOOST_AUTO_TEST_CASE(explains_which_value_wins_and_why) {
                "loses \"a\" by 1.10:1 (at " + five + ", at the same time as the winner 2.10:1)\n" +
                    "stands \"b\" by 2.10:1 (at " + five + ", the last of 2 concurrent writes)\n");
     (void)same.first.clear(carol);
-    BOOST_TEST(to_string(explain(same.first)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
-                                                 "gone: 2.10:1 (writes removed or superseded: 1)\n");
+    BOOST_TEST(to_string(explain(same.first)) == "gone: 1.10:1 (dots removed, superseded or skipped: 1)\n"
+                                                 "gone: 2.10:1 (dots removed, superseded or skipped: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(works_as_a_field_in_a_map_of_composites) {

@@ -5,7 +5,6 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/flag.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
@@ -25,7 +24,6 @@
 #include "laws_hold.hpp"
 #include "replicas.hpp"
 
-#include <array>
 #include <tuple>
 #include <vector>
 
@@ -51,12 +49,27 @@ constexpr bool all_removable = (... && removable<T>);
 template <class... T>
 constexpr bool none_removable = (... && !removable<T>);
 
-static_assert(
-    all_removable<resettable_counter, folding_counter, or_set<int>, rw_set<int>, enable_wins_flag,
-                  disable_wins_flag, causal_register<int>, mv_register<int>, lww_register<int>,
-                  lww_map<int, int>, or_map<int, or_set_store<int>>, composite<holder<or_set_store<int>>>,
-                  record<holder<sequence<char>>>, sequence<char>, append_log<char>,
-                  expiring<append_log<char>>, pure_set<int>, pure_register<int>>);
+static_assert(all_removable<resettable_counter, or_set<int>, rw_set<int>, enable_wins_flag, disable_wins_flag,
+                            causal_register<int>, mv_register<int>, lww_register<int>, lww_map<int, int>,
+                            or_map<int, or_set_store<int>>, composite<holder<or_set_store<int>>>,
+                            record<holder<sequence<char>>>, sequence<char>, append_log<char>,
+                            expiring<append_log<char>>, pure_set<int>, pure_register<int>>);
+
+template <class... T>
+constexpr bool all_forget_alone = (... && forgets_alone<T>);
+
+template <class... T>
+constexpr bool all_wait = (... && (collectable<T> && !forgets_alone<T>));
+
+// The reference lists how each type forgets.
+static_assert(all_forget_alone<resettable_counter, or_set<int>, enable_wins_flag, disable_wins_flag,
+                               causal_register<int>, mv_register<int>,
+                               or_map<int, or_map_store<int, resettable_counter_store>>,
+                               or_map<int, append_log<char>::nested_store>,
+                               composite<holder<or_set_store<int>>>, expiring<or_set<int>>>);
+static_assert(all_wait<rw_set<int>, or_map<int, composite_store<holder<rw_set_store<int>>>>,
+                       lww_register<int>, lww_map<int, int>, record<holder<or_set<int>>>, sequence<char>,
+                       append_log<char>, pure_set<int>, expiring<rw_set<int>>>);
 
 // The guide to memory gives the reason for each of these.
 static_assert(
@@ -73,6 +86,8 @@ template <class T>
 /// `write(state, here, time)` makes one write, and returns its delta.
 template <class T, class Write>
 void expect_removal(Write write) {
+    dot_clock clock{.writer = alice};
+    const dot_clock::scope writing(clock);
     T mine;
     const T first = write(mine, alice, timestamp{1, 0});
     T theirs = mine;
@@ -85,10 +100,7 @@ void expect_removal(Write write) {
     T concurrent = mine;
     (void)write(concurrent, alice, timestamp{1, 1});
     concurrent.join(removal);
-    concurrent.keep_only(std::array{alice});
     BOOST_TEST(!concurrent.is_removed());
-    concurrent.keep_only(std::array{bob});
-    BOOST_TEST(concurrent.is_removed());
 
     mine.join(removal);
     mine.collect(first, alice);
@@ -98,7 +110,7 @@ void expect_removal(Write write) {
 
     // Bob still has the tombstone.
     T again;
-    again.start_above(mine.start());
+    clock.close();
     theirs.join(write(again, alice, timestamp{1, 1}));
     BOOST_TEST(!theirs.is_removed());
     BOOST_CHECK(content_of(theirs) == content_of(again));
@@ -136,14 +148,6 @@ BOOST_AUTO_TEST_CASE(a_register_with_removals_satisfies_every_law) {
             const int value = static_cast<int>(random.below(3));
             return random.one_in(3) ? state.remove_all(here) : state.set(here, value, {random.time(4), 0});
         }});
-}
-
-BOOST_AUTO_TEST_CASE(a_removed_register_names_the_writer_that_could_bring_its_value_back) {
-    lww_register<int> state;
-    (void)state.set(alice, 1, {1, 0});
-    (void)state.remove_all(bob);
-    static_assert(attributable<lww_register<int>>);
-    BOOST_TEST((state.has_writes_of(alice) && !state.has_writes_of(bob)));
 }
 
 BOOST_AUTO_TEST_CASE(a_small_set_frees_the_text_of_a_removed_element) {

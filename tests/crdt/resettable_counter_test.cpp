@@ -4,6 +4,7 @@
 #include "laws_hold.hpp"
 #include "replicas.hpp"
 
+#include <array>
 #include <cstdint>
 #include <limits>
 #include <vector>
@@ -24,9 +25,20 @@ static_assert(decomposable<resettable_counter> && operable<resettable_counter> &
 
 constexpr std::int64_t most = std::numeric_limits<std::int64_t>::max();
 
+/// Drops all tombstones, as a replica may that has joined every delta.
+void forget_all(resettable_counter& counter) {
+    dot_vector watermark;
+    counter.context().for_each_interval([&](const replica_id& writer, std::uint64_t, std::uint64_t last) {
+        watermark.advance(writer, last);
+    });
+    counter.forget(counter, watermark);
+}
+
 laws::subject<resettable_counter> counting() {
     return {.mutate = [](resettable_counter& counter, const replica_id& here, laws::random_source& random) {
-        switch (random.below(6)) {
+        switch (random.below(7)) {
+        case 6:
+            return counter.tidy(here);
         case 0:
             return counter.reset(here);
         case 1:
@@ -175,66 +187,155 @@ BOOST_AUTO_TEST_CASE(a_reset_keeps_a_floor_that_is_above_the_totals_that_it_has_
     resettable_counter theirs;
     theirs.join(mine.increment(alice, 5));
     (void)mine.increment(alice, 3);
-    theirs.join(mine.reset(alice));
+    theirs.join(resettable_counter(mine).reset(carol));
     (void)theirs.increment(bob, 1);
     (void)theirs.reset(bob);
+    (void)mine.increment(alice, 1);
     mine.join(theirs);
-    BOOST_TEST(mine.value() == 0);
+    BOOST_TEST(mine.value() == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_reset_that_overtakes_a_new_share_does_not_revive_the_old_one) {
     resettable_counter mine;
     (void)mine.increment(alice, 5);
-    (void)mine.reset(alice);
+    (void)mine.reset(bob);
     resettable_counter theirs = mine;
     (void)mine.increment(alice, 1);
-    theirs.join(mine.reset(alice));
+    theirs.join(mine.reset(bob));
     BOOST_TEST(theirs.value() == 0);
 }
 
-BOOST_AUTO_TEST_CASE(the_delta_of_a_reset_never_raises_the_value_in_any_order_of_delivery) {
+BOOST_AUTO_TEST_CASE(the_delta_of_a_reset_never_raises_the_value_although_writers_overtake_each_other) {
+    struct change {
+        resettable_counter delta;
+        bool is_reset;
+    };
+
+    constexpr std::size_t replicas = 3;
     laws::random_source random(testing::random_seed());
     for (std::size_t round = 0; round < testing::cases_wanted(); ++round) {
-        std::vector<resettable_counter> states(3);
-        std::vector<resettable_counter> increments(1);
-        std::vector<resettable_counter> resets(1);
-        for (int step = 0; step < 100; ++step) {
-            const std::size_t here = random.below(states.size());
+        std::array<resettable_counter, replicas> states;
+        std::array<std::vector<change>, replicas> logs;
+        std::array<std::array<std::size_t, replicas>, replicas> joined{};
+        for (int step = 0; step < 200; ++step) {
+            const std::size_t here = random.below(replicas);
+            const std::size_t peer = random.below(replicas);
             resettable_counter& state = states[here];
-            const std::int64_t before = state.value();
-            switch (random.below(4)) {
-            case 0:
-                increments.push_back(state.increment(laws::replica_number(here)));
-                break;
-            case 1:
-                resets.push_back(state.reset(laws::replica_number(here)));
-                break;
-            case 2:
-                state.join(increments[random.below(increments.size())]);
-                break;
-            default:
-                state.join(resets[random.below(resets.size())]);
-                BOOST_TEST_REQUIRE(state.value() <= before, "PHOENIX_TEST_SEED=" << testing::random_seed());
+            if (const std::uint64_t kind = random.below(8); kind < 2) {
+                const replica_id writer = laws::replica_number(here);
+                logs[here].push_back({kind == 0 ? state.reset(writer) : state.increment(writer), kind == 0});
+            } else if (joined[here][peer] < logs[peer].size()) {
+                const change& next = logs[peer][joined[here][peer]++];
+                const std::int64_t before = state.value();
+                state.join(next.delta);
+                BOOST_TEST_REQUIRE(state.value() <= before + (next.is_reset ? 0 : 1),
+                                   "PHOENIX_TEST_SEED=" << testing::random_seed());
             }
         }
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_new_share_counts_even_if_its_replica_has_lost_its_used_numbers) {
+BOOST_AUTO_TEST_CASE(a_new_share_counts_even_if_only_a_floor_tells_of_the_old_one) {
     resettable_counter mine;
-    mine.start_above({.dots = 20});
     (void)mine.increment(alice, 5);
-    (void)mine.increment(bob, 1);
-    resettable_counter theirs = mine;
     (void)mine.reset(carol);
-    mine.join(theirs.increment(bob, 1));
-    (void)mine.retire(alice, mine);
-    mine.collect(mine, alice);
-    // Only the floors still tell of Alice's share.
-    auto repaired = decode<resettable_counter>(encode(mine));
-    BOOST_TEST_REQUIRE(repaired.context().max(alice) == 0U);
-    (void)repaired.increment(alice, 100);
-    BOOST_TEST(repaired.value() == 101);
+    resettable_counter theirs = mine;
+    forget_all(mine);
+    BOOST_TEST_REQUIRE(mine.context().max(alice) == 0U);
+    theirs.join(mine.increment(alice, 3));
+    BOOST_TEST((mine.value() == 3 && theirs.value() == 3));
+}
+
+BOOST_AUTO_TEST_CASE(a_floor_stays_until_its_writer_tidies_and_then_nothing_is_left) {
+    resettable_counter mine;
+    resettable_counter theirs;
+    theirs.join(mine.increment(alice, 5));
+    mine.join(theirs.reset(bob));
+    BOOST_TEST(theirs.tidy(bob).is_bottom());
+    forget_all(theirs);
+    BOOST_TEST((theirs.is_removed() && theirs.has_garbage() && !theirs.is_bottom()));
+    theirs.join(mine.tidy(alice));
+    BOOST_TEST(mine.tidy(alice).is_bottom());
+    for (resettable_counter* const each : {&mine, &theirs}) {
+        forget_all(*each);
+        BOOST_TEST(each->is_bottom());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_count_of_an_absent_writer_does_not_return_after_the_tombstones_are_forgotten) {
+    resettable_counter away;
+    resettable_counter rest;
+    rest.join(away.increment(alice, 100));
+    const auto reset = rest.reset(bob);
+    forget_all(rest);
+    rest.join(away.increment(alice, 1));
+    BOOST_TEST(rest.value() == 1);
+    away.join(reset);
+    rest.join(away.tidy(alice));
+    forget_all(rest);
+    BOOST_TEST((rest.value() == 1 && away.value() == 1 && !rest.has_garbage()));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_drops_a_floor_repeats_the_removal) {
+    for (int write = 0; write < 2; ++write) {
+        resettable_counter mine;
+        (void)mine.increment(alice, 5);
+        resettable_counter behind = mine;
+        mine.join(resettable_counter(mine).reset(bob));
+        behind.join(write == 0 ? mine.tidy(alice) : mine.increment(alice, 1));
+        BOOST_TEST(behind.value() == write);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_floor_that_arrives_after_another_was_absorbed_subtracts_only_the_difference) {
+    resettable_counter mine;
+    (void)mine.increment(alice, 5);
+    const auto lower = resettable_counter(mine).reset(bob);
+    (void)mine.increment(alice, 3);
+    const auto higher = resettable_counter(mine).reset(carol);
+    (void)mine.increment(alice, 2);
+    mine.join(lower);
+    (void)mine.tidy(alice);
+    BOOST_TEST(mine.value() == 5);
+    mine.join(higher);
+    BOOST_TEST(mine.value() == 2);
+}
+
+BOOST_AUTO_TEST_CASE(floors_do_not_pile_up_while_their_writer_counts) {
+    resettable_counter counter;
+    for (int round = 0; round < 100; ++round) {
+        (void)counter.increment(alice);
+        (void)counter.reset(bob);
+    }
+    BOOST_TEST(counter.live().count() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_collected_delta_loses_a_share_that_was_reset_in_the_meantime) {
+    resettable_counter mine;
+    resettable_counter delta;
+    mine.edit(alice, delta, [](auto&& editor) { editor.increment(5); });
+    mine.join(resettable_counter(mine).reset(bob));
+    mine.edit(alice, delta, [](auto&& editor) { editor.increment(1); });
+    BOOST_TEST(delta.value() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(plain_forms_join_like_states) {
+    resettable_counter mine;
+    const auto first = encode(mine.increment(alice, 5));
+    resettable_counter with_others = mine;
+    (void)with_others.increment(bob, 1);
+    const auto second = encode(mine.decrement(alice, 7));
+    detail::plain_count packed;
+    detail::plain_count delta;
+    BOOST_TEST_REQUIRE((detail::read_plain(first, packed) && detail::read_plain(second, delta)));
+    BOOST_TEST((packed.join(delta) && !packed.join(delta) && packed.value() == -2));
+    byte_writer out;
+    detail::write_plain(out, packed);
+    BOOST_TEST((out.take() == encode(mine)));
+
+    mine.join(with_others);
+    BOOST_TEST((with_others.join_plain(delta) && with_others == mine));
+    BOOST_TEST(!detail::read_plain(encode(mine), delta));
 }
 
 BOOST_AUTO_TEST_CASE(trap_negative_increment_is_refused) {
@@ -251,13 +352,16 @@ BOOST_AUTO_TEST_CASE(trap_negative_increment_is_refused) {
 BOOST_AUTO_TEST_CASE(overflow_is_refused_and_sums_saturate) {
     resettable_counter counter;
     (void)counter.increment(alice, most);
+    (void)counter.increment(alice, most);
+    (void)counter.increment(alice, 1);
     const resettable_counter before = counter;
     BOOST_CHECK_EXCEPTION((void)counter.increment(alice, 1), std::system_error,
                           [](const auto& e) { return e.code() == errc::counter_overflow; });
     BOOST_TEST((counter == before));
     (void)counter.increment(bob, 1);
     BOOST_TEST(counter.value() == most);
-    (void)counter.decrement(bob, 2);
+    (void)counter.decrement(bob, most);
+    (void)counter.decrement(bob, 3);
     BOOST_TEST(counter.value() == most - 1);
 }
 
@@ -284,11 +388,12 @@ BOOST_AUTO_TEST_CASE(operations_are_equivalent_to_mutators) {
 BOOST_AUTO_TEST_CASE(explains_increments_and_resets) {
     resettable_counter counter;
     (void)counter.increment(alice, 5);
-    (void)counter.reset(bob);
+    const auto reset = resettable_counter(counter).reset(bob);
     (void)counter.increment(alice, 2);
+    counter.join(reset);
     const std::string text = to_string(explain(counter));
     BOOST_TEST(text.find("stands +2 -0 by 1.10:2") != std::string::npos, text);
-    BOOST_TEST(text.find("a reset (replicas whose totals it has seen: 1)") != std::string::npos, text);
+    BOOST_TEST(text.find("a reset that has seen +5 -0 of 1.10") != std::string::npos, text);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -212,7 +212,7 @@ BOOST_AUTO_TEST_CASE(a_delta_neither_lowers_the_value_of_a_receiver_nor_repeats_
     resettable<bit_mask> behind = offer(one, alice, {1}, 1);
     one.join(offer(two, bob, {3}, 2));
     const resettable<bit_mask> delta = offer(one, alice, {8}, 3);
-    // A member that has been excluded sends this to replicas that may have removed and forgotten all earlier writes.
+    // A member that has been away sends this to replicas that may have removed and forgotten all earlier writes.
     BOOST_TEST(delta.value().bits == 8U);
     behind.join(delta);
     BOOST_TEST(behind.value().bits == 9U);

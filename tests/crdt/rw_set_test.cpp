@@ -570,7 +570,7 @@ BOOST_AUTO_TEST_CASE(explains_present_hidden_and_removed_elements) {
                                           "stands \"milk\" by 1.10:3\n"
                                           "loses \"tea\" by 1.10:1 (a concurrent removal wins)\n"
                                           "gone \"tea\" by 2.10:1 (a removal stands)\n"
-                                          "gone: 1.10:2 (writes removed or superseded: 1)\n");
+                                          "gone: 1.10:2 (dots removed, superseded or skipped: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(works_as_a_value_in_a_map) {

@@ -123,9 +123,8 @@ private:
         } else {
             page decoded = decode<page>(encode(mine.text));
             decoded.collect(mine.stable, laws::replica_number(who));
-            mine.text.collect(mine.stable, laws::replica_number(who));
+            BOOST_REQUIRE(mine.text.collect(mine.stable, laws::replica_number(who)).is_bottom());
             BOOST_REQUIRE(encode(decoded) == encode(mine.text));
-            BOOST_REQUIRE(mine.text.retire(alice, mine.stable).is_bottom());
         }
         mine.awaited = deltas_.size();
     }
@@ -168,7 +167,7 @@ BOOST_AUTO_TEST_CASE(replicas_agree_on_the_insertions_of_one_that_missed_a_colle
             theirs.join(late);
         }
         if (random.one_in(2)) {
-            theirs.join(mine.retire(alice, mine));
+            theirs.join(mine.collect(mine, alice));
             BOOST_REQUIRE_EQUAL(mine.size(), theirs.size());
         }
         while (!mine.leq(theirs) || !theirs.leq(mine)) {
@@ -209,6 +208,32 @@ BOOST_AUTO_TEST_CASE(many_collected_tombstones_are_freed_in_steps) {
     }
     BOOST_TEST(garbage.steps() == 3U);
     BOOST_TEST(queue.text() == "xxx");
+}
+
+BOOST_AUTO_TEST_CASE(typing_stays_one_run_while_other_objects_advance_the_clock) {
+    dot_clock clock{.writer = alice};
+    const dot_clock::scope writing(clock);
+    page text;
+    for (int letter = 0; letter < 20; ++letter) {
+        (void)text.insert(alice, text.size(), 'x');
+        clock.last += 7;
+        clock.close();
+    }
+    BOOST_TEST(text.passage_count() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_decoded_sequence_does_not_reuse_a_collected_number) {
+    dot_clock clock{.writer = alice};
+    const dot_clock::scope writing(clock);
+    page mine;
+    (void)mine.insert(alice, 0, "cat");
+    (void)mine.erase(alice, 2);
+    page theirs = mine;
+    clock.close();
+    mine.collect(mine, alice);
+    mine = decode<page>(encode(mine));
+    theirs.join(mine.insert(alice, 2, 'r'));
+    BOOST_TEST(theirs.text() == "car");
 }
 
 BOOST_AUTO_TEST_CASE(a_replaced_letter_stays_before_text_that_was_appended_concurrently) {

@@ -307,7 +307,7 @@ BOOST_AUTO_TEST_CASE(consecutively_typed_text_is_stored_and_serialized_as_one_un
     BOOST_TEST(nothing.passage_count() == 1U);
     BOOST_TEST(encode(nothing).size() < 30U);
     BOOST_TEST(to_string(explain(nothing)) ==
-               "gone: 1.10:1 1.10:10000 (writes removed or superseded: 10000)\n");
+               "gone: 1.10:1 1.10:10000 (dots removed, superseded or skipped: 10000)\n");
     typed.join(nothing);
     BOOST_TEST(typed.passage_count() == 1U);
     BOOST_TEST((typed == nothing));
@@ -440,7 +440,7 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)text.erase(bob, 0);
     BOOST_TEST(to_string(explain(text)) == "stands \"\u00e9a\" by 1.10:2 1.10:3\n"
                                            "stands \"!\" by 2.10:1\n"
-                                           "gone: 1.10:1 (writes removed or superseded: 1)\n");
+                                           "gone: 1.10:1 (dots removed, superseded or skipped: 1)\n");
     sequence<int> numbers;
     (void)numbers.insert(alice, 0, {7, 8});
     BOOST_TEST(to_string(explain(numbers)) == "stands 7, 8 by 1.10:1 1.10:2\n");

@@ -247,11 +247,12 @@ BOOST_AUTO_TEST_CASE(a_large_map_of_counters_keeps_track_of_its_garbage) {
         mine.update(first_writer, std::to_string(i), [](auto counter) { counter.increment(); });
     }
     BOOST_TEST((mine.is_large(slice_purpose::hash) && !mine.has_garbage()));
-    mine.remove(first_writer, "7");
+    mine.remove({9, 1}, "7");
     auto theirs = transferred(mine, [] {});
     BOOST_TEST((mine.has_garbage() && theirs.has_garbage()));
-    slice_cursor at(slice_purpose::collect);
-    theirs.join(mine.retire(first_writer, mine.slice(at)));
+    theirs.join(mine.tidy(first_writer));
+    mine.collect(mine, first_writer);
+    theirs.collect(theirs, first_writer);
     BOOST_TEST((!mine.has_garbage() && !theirs.has_garbage() && mine == theirs));
 }
 

@@ -134,8 +134,9 @@ void print_history(std::mt19937& random, Change change, Print print) {
         } else if (choice < 8) {
             ++incarnations[index];
         } else if (choice < 10) {
-            deltas.push_back(state.complete_fold(here));
-            deltas.push_back(state.prepare_fold(here));
+            crdt::dot_vector ended;
+            ended.advance({here.node, here.incarnation - 1}, crdt::dot_vector::closed);
+            deltas.push_back(choice == 8 ? state.tidy(here) : state.fold(here, ended));
         } else if (choice == 10) {
             deltas.push_back(step % 2 == 0 ? state.remove_all(here) : state.expire_at(here, 1 + random()));
         } else {

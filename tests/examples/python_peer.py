@@ -33,7 +33,7 @@ NODE = BUILT_TESTS / "python_node"
 SECRET = b"a real cluster reads this from a file"
 COUNTER, NAMES = Counter(), Set(str)
 COUNTERS = 2500 # more than 16 leaves hold, so the root has grandchildren
-WRONG_COUNTER = bytes([1, 1, 9, 2, 1, 77, 0, 0]) # node 9 has counted to 77
+WRONG_COUNTER = bytes([1, 1, 9, 2, 1, 0, 0, 1, 0, 1, 0, 77, 0, 0]) # node 9 has counted to 77
 
 
 class Program:

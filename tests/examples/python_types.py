@@ -51,9 +51,10 @@ def random_histories_decode_as_in_cpp(random):
 
 def of_concurrent_writes_the_latest_wins():
     def read(first_time, second_time):
-        """Nodes 1 and 2 have written "a" and "b". Of their concurrent deadlines 9 and 7, the later one counts."""
+        """Nodes 1 and 2 have written "a" and "b". Of their concurrent deadlines 9 and 7, the later one counts, and no spare."""
         context = "02 0101010000 0201010000"
-        data = f"01 {context} 02 0001 {first_time} 0161 0101 {second_time} 0162 {context} 02 000109 010107"
+        deadlines = "02 0101010000 0201010001 03 0001010a 01010108 0102020c"
+        data = f"01 {context} 02 0001 {first_time} 0161 0101 {second_time} 0162 {deadlines}"
         return Session._decode(Value(str), b"", bytes.fromhex(data))[:2]
 
     found = read("0600", "0509"), read("0500", "0500"), read("0501", "0500")

@@ -7,7 +7,6 @@
 #include <phoenix/crdt/detail/causal_context.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
@@ -16,6 +15,7 @@
 #include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
 #include <phoenix/crdt/version_vector.hpp>
@@ -35,7 +35,7 @@ using namespace phoenix::crdt;
 using fuzz::read_all;
 using fuzz::read_value_only;
 
-constexpr std::array<fuzz::reader, 28> readers{{
+constexpr std::array<fuzz::reader, 27> readers{{
     {"grow_counter", read_all<grow_counter>},
     {"pn_counter", read_all<pn_counter>},
     {"bounded_counter", read_all<bounded_counter<0>>},
@@ -64,8 +64,7 @@ constexpr std::array<fuzz::reader, 28> readers{{
     {"conflict_resolution", read_value_only<conflict::resolution<conflict::value>>},
     {"conflict_metric", read_value_only<conflict::metric>},
     {"conflict_claims", read_value_only<conflict::claims>},
-    {"folding_counter", read_value_only<folding_counter>},
-    {"expiring", read_value_only<expiring<folding_counter>>},
+    {"expiring", read_value_only<expiring<resettable_counter>>},
 }};
 
 } // namespace

@@ -267,7 +267,9 @@ bool speaks_for_others(const codec::frame& frame) {
         switch (frame.kind()) {
         case frame_kind::batch: {
             const auto message = codec::batch_view::read(frame.payload(), bounds);
-            return is_honest(message.head().origin.node) || write_for_honest(message.entries());
+            return is_honest(message.head().origin.node) ||
+                   names_honest({message.restored().begin(), message.restored().end()}) ||
+                   write_for_honest(message.entries());
         }
         case frame_kind::batch_part: {
             const auto message = codec::decode<codec::batch_part>(frame.payload(), bounds);
@@ -276,8 +278,11 @@ bool speaks_for_others(const codec::frame& frame) {
         }
         case frame_kind::behind:
             return names_honest(codec::decode<codec::behind>(frame.payload(), bounds).has);
-        case frame_kind::transfer_begin:
-            return names_honest(codec::decode<codec::transfer_begin>(frame.payload(), bounds).has);
+        case frame_kind::transfer_begin: {
+            const auto message = codec::decode<codec::transfer_begin>(frame.payload(), bounds);
+            return names_honest(message.has) || names_honest(message.dots) ||
+                   names_honest(message.mark_batches);
+        }
         case frame_kind::transfer_objects:
             return write_for_honest(codec::transfer_objects_view::read(frame.payload(), bounds).entries());
         case frame_kind::transfer_part: {
@@ -517,7 +522,7 @@ codec::frame likely_frame(std::minstd_rand& random) {
         return std::uint64_t{random()} % end;
     };
     const std::uint64_t number = 1 + below(3);
-    const codec::batch_head head{self, number, number, {wall_us, 0}};
+    const codec::batch_head head{self, number, number, {wall_us, 0}, 0, number, below(2) == 0};
     const std::string key = std::to_string(below(4));
     const auto key_bytes = std::as_bytes(std::span(key));
     text_set set;
@@ -544,7 +549,14 @@ codec::frame likely_frame(std::minstd_rand& random) {
     case 2:
         return codec::encode(codec::behind{{{self, 1 + below(5)}}});
     case 3:
-        return codec::encode(codec::transfer_begin{1 + below(2), {{self, 4}}, {wall_us, 0}, 1});
+        return codec::encode(codec::transfer_begin{.transfer = 1 + below(2),
+                                                   .has = {{self, 4}},
+                                                   .latest = {wall_us, 0},
+                                                   .objects = 1,
+                                                   .dots = {{self, 4}},
+                                                   .mark_batches = {{self, number}},
+                                                   .mark_dots = {{self, number}},
+                                                   .is_complete = true});
     case 4:
         return writer.finish(1 + below(2), below(3));
     case 5:

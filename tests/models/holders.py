@@ -3,7 +3,7 @@
 
 The modelled code is in replication/src/keyspace/quorum_rules.hpp and shard_quorum.hpp. One shard of factor 1 to 3
 moves among 3 to 6 nodes, some without a disk. Nodes crash, return with their disk or with an empty one, are cut off, join,
-leave, are removed, return, and learn of lists late. Raft records the *holders*, which may store data; or else every node
+are removed, and learn of lists late. Raft records the *holders*, which may store data; or else every node
 is one. The copies keep a record of the *counted* ones. Loading, a majority read, enrolling and retiring are all *rounds*
 of questions, whose answers arrive one by one.
 
@@ -14,7 +14,7 @@ With RULE, it only looks for failures without that rule; `none` keeps all rules.
 
 Left out: deletions, collection, room, zones, and factors above 3. A write, and an answer with its data, take one step.
 Disks are written at once, and never roll back. A census notices every copy that comes or goes before its end, for which
-the library asks twice. All lists are numbered. A node that is removed for good is stopped and emptied at once.
+the library asks twice. All lists are numbered. A node that is removed is stopped and emptied at once.
 """
 import random
 import sys
@@ -27,23 +27,19 @@ NONE, ENROLLING, CONFIRMING, RETIRING = range(4)
 RULES = dict(
     no_guess=("not the rule by which a copy opens unless a majority of the replicas is silent",),
     record_first=("with Raft, a node is a holder before it stores anything, and knows the earlier holders",),
-    stay_holder=("a node that is removed for now stays a holder",),
     emptied_closed=("an emptied node is closed: it does not vouch for the writes that it had confirmed",),
     all_counted=("any majority of the counted copies may have confirmed a write, not only one of the replicas",),
     enrol=("a copy confirms writes only after a quorum knows that it is counted",),
     vouch=("fewer open copies than a majority are no quorum, unless no counted copy is silent",),
-    not_removed=("a copy whose node has been removed does not vouch for the record of a shard with an even factor", 2,
-                 "change_list 2, settle, change_list 2, settle, change_list 2, crash 3, change_list 3, restart 4 1, learn 2, "
-                 "work 4"),
     fence=("a former replica confirms nothing from the start of its retirement", 3,
-           "change_list 0, learn 0, work 0, work 0, mark 0, begin 0, ask 0 0, ask 0 2, ask 0 3, write 3 3 4, "
+           "join 0, learn 0, work 0, work 0, mark 0, begin 0, ask 0 0, ask 0 2, ask 0 3, write 3 3 4, "
            "ask 0 2, ask 0 0, ask 0 2, learn 2, read 2 3 4"),
     write_back=("the writes of a former replica are on a majority before it leaves the record", 3,
-                "change_list 0, change_list 1, learn 0, learn 1, work 0, work 0, work 1, work 1, tell 1 0, write 3 3 4, mark 0, "
+                "join 0, join 1, learn 0, learn 1, work 0, work 0, work 1, work 1, tell 1 0, write 3 3 4, mark 0, "
                 "begin 0, ask 0 1, ask 0 2, ask 0 0, ask 0 3, tell 0 1, read 1 0 3 4"),
     steady=("a census starts again if a copy comes or goes", 3,
             "write 3 3 4, restart 4 1, restart 2 1, create 4, create 2, begin 4, ask 4 4, ask 4 2, push 3 2, restart 3 1, ask 4 3"),
-    checked=("removal for good needs a copy that has all confirmed writes without the node",))
+    checked=("a removal needs a copy that has all confirmed writes without the node",))
 
 
 class World:
@@ -51,13 +47,11 @@ class World:
         self.rng, self.raft, self.on, self.failure = rng, raft, lambda rule: rule != without, None
         self.ids, self.factor = range(5 if factor else rng.randint(3, 6)), factor or rng.choice((1, 2, 2, 3, 3))
         self.majority = self.factor // 2 + 1
-        # `record` has a step and a listing for each node. `life` counts the copies. `list` is the number of a list.
+        # `record` has a step for each node. `life` counts the copies. `list` is the number of a list.
         self.nodes = [Record(up=True, has_disk=bool(factor) or rng.random() < 0.9, has_copy=False, is_open=False, data=set(),
                              record={}, list=0, oldest_list=0, life=0, round=None) for _ in self.ids]
         members = self.ids[-factor:] if factor else rng.choice((self.ids, self.ids[-self.factor:], rng.sample(self.ids, 3)))
-        # A listing is even for a member. `known` has the nodes that have joined, and are not removed for good.
-        self.lists = [Record(listing={a: int(a not in members) for a in self.ids}, members=set(members), known=set(members),
-                             holders=set())]
+        self.lists = [Record(members=set(members), holders=set())]
         self.side, self.confirmed, self.served = set(), set(), False
 
     # --- Lists and links.
@@ -84,10 +78,9 @@ class World:
         if self.has_raft(a) or not self.raft:
             self.nodes[a].list = len(self.lists) - 1
 
-    def change_list(self, a):  # adds a node, or removes it for now; with `drop` and `forget`, that is a leave
-        last = self.lists[-1]
-        if a not in self.members(-1) or len(self.members(-1)) > self.factor:
-            self.commit(listing={**last.listing, a: last.listing[a] + 1}, members=last.members ^ {a}, known=last.known | {a})
+    def join(self, a):
+        if a not in self.members(-1):
+            self.commit(members=self.members(-1) | {a})
 
     def split(self, _):
         self.side = {each for each in self.ids if self.rng.random() < 0.3}
@@ -95,18 +88,18 @@ class World:
     # --- The record.
 
     def step(self, a, b):
-        return self.nodes[a].record.get(b, (0, 0))[0]
+        return self.nodes[a].record.get(b, 0)
 
     def counted(self, a):
         return {b for b in self.ids if self.step(a, b) % 4 != NONE}
 
-    def note(self, a, b, step, listing=0):
-        self.nodes[a].record[b] = tuple(map(max, self.nodes[a].record.get(b, (0, 0)), (step, listing)))
+    def note(self, a, b, step):
+        self.nodes[a].record[b] = max(self.step(a, b), step)
 
     def tell(self, a, b):  # the list and the record precede all other frames
         self.nodes[b].list = max(self.nodes[a].list, self.nodes[b].list)
-        for c, entry in self.nodes[a].record.items() if self.nodes[b].has_copy else ():
-            self.note(b, c, *entry)
+        for c, step in self.nodes[a].record.items() if self.nodes[b].has_copy else ():
+            self.note(b, c, step)
 
     def push(self, a, b=None):
         self.tell(a, b := self.rng.choice(self.linked(a)) if b is None else b)
@@ -138,8 +131,7 @@ class World:
         node = self.nodes[a]
         node.round = Record(is_read=is_read, heard=set(), open=set(), due=set(self.confirmed), collected=False,
                             lives=[each.life for each in self.nodes],
-                            steps={b: self.step(a, b) for b in self.ids}, was_open=node.is_open,
-                            listing=self.lists[node.list].listing[a]) if node.has_copy else None
+                            steps={b: self.step(a, b) for b in self.ids}, was_open=node.is_open) if node.has_copy else None
 
     def ask(self, a, b=None):
         node, b = self.nodes[a], self.rng.choice(self.linked(a)) if b is None else b
@@ -167,12 +159,9 @@ class World:
         return silent < self.majority and len(vouching) >= (self.majority if silent and self.on("vouch") else 1)
 
     def is_census(self, a, this):
-        now, members = self.lists[self.nodes[a].list], self.members(self.nodes[a].list)
-        holders = ((now.holders if self.raft else now.known) | self.counted(a)) & (now.known if self.on("stay_holder") else members)
-        heard = {b for b in this.heard if this.lives[b] == self.nodes[b].life or not self.on("steady")}
-        silent, vouching = self.weigh(a, this)
-        is_current = any(self.nodes[a].record[b][1] == now.listing[b] or not self.on("not_removed") for b in vouching)
-        return holders <= heard or (silent < self.majority and holders & members <= heard and is_current)
+        now = self.lists[self.nodes[a].list]
+        holders = ((now.holders if self.raft else now.members) | self.counted(a)) & now.members
+        return holders <= {b for b in this.heard if this.lives[b] == self.nodes[b].life or not self.on("steady")}
 
     def existing(self):
         return self.confirmed & set().union(*(node.data for node in self.nodes))
@@ -184,7 +173,7 @@ class World:
         self.served |= this.is_read
         node.is_open |= not this.is_read
         if this.was_open and not this.is_read and this.steps[a] % 4 in (ENROLLING, CONFIRMING):
-            self.note(a, a, this.steps[a] // 4 * 4 + CONFIRMING, this.listing)
+            self.note(a, a, this.steps[a] // 4 * 4 + CONFIRMING)
             if any(step % 4 == RETIRING for step in this.steps.values()):
                 node.round, this.collected, this.heard = this, True, set()
                 self.write_back(a, this)
@@ -254,16 +243,15 @@ class World:
         self.learn(a)
 
     def accept_loss(self, a):
-        if a in self.lists[-1].known - self.members(-1):
-            self.commit(known=self.lists[-1].known - {a}, holders=self.lists[-1].holders - {a})
+        if a in self.members(-1) and len(self.members(-1)) > self.factor:
+            self.commit(members=self.members(-1) - {a}, holders=self.lists[-1].holders - {a})
             self.erase(a)
             self.nodes[a].list = self.nodes[a].oldest_list = len(self.lists) - 1
 
     def forget(self, a):
-        present = {b for b in self.members(-1) if self.nodes[b].up and self.nodes[b].is_open}
+        present = {b for b in self.members(-1) - {a} if self.nodes[b].up and self.nodes[b].is_open}
         counted, before = set().union(*map(self.counted, present)), self.existing()
-        vouching = {b for b in present if self.step(b, b) % 4 >= CONFIRMING and
-                    self.nodes[b].record[b][1] == self.lists[-1].listing[b]}
+        vouching = {b for b in present if self.step(b, b) % 4 >= CONFIRMING}
         if (vouching and len(counted - present) < self.majority) or not self.on("checked"):
             self.accept_loss(a)
         self.failure = self.failure if before == self.existing() else "a removal dropped a last copy"
@@ -303,7 +291,7 @@ def run(seed, raft, without=None):  # returns a description of the failure, or N
     world, script = World(rng := random.Random(seed), raft, without, factor), [each.split() for each in opening.split(",") if each]
     (not script and rng.random() < 0.2) or world.serves("in a new keyspace")
     work = [world.work, world.ask, world.read, world.write, world.push, world.learn, world.drop, world.hide, world.hit]
-    faults = [world.crash, world.restart, lambda a: world.restart(a, True), world.split, world.change_list, world.forget,
+    faults = [world.crash, world.restart, lambda a: world.restart(a, True), world.split, world.join, world.forget,
               world.accept_loss]
     weights = [rng.choice((1, 3, 12)) for _ in work] + [rng.choice((0, 0, 1, 3)) for _ in faults]
     for step in rng.choices(work + faults, weights, k=100):
@@ -313,16 +301,16 @@ def run(seed, raft, without=None):  # returns a description of the failure, or N
                 getattr(world, name)(*map(int, arguments))
         if world.nodes[a := rng.choice(world.ids)].up or step not in work:
             step(a)
-    [world.change_list(a) for a in world.lists[-1].known - world.members(-1)]
     [world.restart(a) for a in world.ids if not world.nodes[a].up], world.serves("after the faults")
     for a in sorted(world.replicas(-1))[:2] if len(world.members(-1)) > 4 and seed % 2 else ():
-        world.crash(a), world.change_list(a), world.accept_loss(a)
+        world.crash(a), world.accept_loss(a)
     world.serves("after an accepted loss")
     if len(world.members(-1)) > 3 and world.factor > 1:
         world.crash(dead := min(world.replicas(-1)))
         world.factor == 2 or world.serves("with one replica down")
-        world.change_list(dead), world.serves("after a removal"), world.forget(dead)
-        world.failure = world.failure if dead not in world.lists[-1].known else world.failure or "a harmless removal was refused"
+        world.forget(dead)
+        world.failure = world.failure if dead not in world.members(-1) else world.failure or "a harmless removal was refused"
+        world.serves("after a removal")
     [world.restart(a, True) for a in world.ids], world.serves("after a restart without disks")
     return world.failure
 

@@ -9,7 +9,7 @@ Safety: no node takes a write for joined or acknowledged that is not, and no tok
 node is refused in a schedule in which all nodes keep their disks. The run passes if no random schedule fails with all
 rules, and if some schedule fails without each rule. A passing run is not a proof.
 
-Simplifications: hashes never collide, a transfer takes one step, and nothing is removed (see garbage_collection.py).
+Simplifications: hashes never collide, a transfer takes one step, and nothing is removed (see watermarks.py).
 """
 import random
 import sys

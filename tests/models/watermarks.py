@@ -2,7 +2,8 @@
 """A model of the rules by which each node forgets removals on its own.
 Usage: watermarks.py [--long | SCHEDULES [FIRST_SEED]]
 
-This is a model of the planned design, which the library does not follow yet.
+The modelled code is in crdt/include/phoenix/crdt/gc.hpp, replication/src/shard/gc and shard/delta/watermarks.hpp.
+The scenario `removals` of tests/simulation judges that code in the same way.
 
 A write creates *dots* and removes others. It travels in a batch, and a node's *vector* says which batches of each
 origin (an incarnation of a node) it has. A writer's dots rise across all objects, so a vector also says which dots it
@@ -411,7 +412,10 @@ class World:
         entries = p.state(COUNTER).entries
         floors = [Entry("floor", 0, each.share, each.total, dot) for dot, each in select(entries, "share").items()
                   if each.share[0] != p.origin and self.on.floors]
-        if gone := self._with_repeats(select(entries, "share", "sum")):
+        # A sum that has lost its anchor stays. Otherwise, a node that still has the anchor would count it in full.
+        removed = {dot: each for dot, each in select(entries, "share", "sum").items()
+                   if each.anchor in entries or not each.anchor}
+        if gone := self._with_repeats(removed):
             self._write(p, COUNTER, floors, gone, History(removed=value(entries)))
 
     def absorb(self, p):

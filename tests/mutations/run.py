@@ -1,7 +1,8 @@
 """Checks that the simulator finds the bug in each patch of this folder.
 
 A patch begins with a description, and a line "Scenario: NAME". It is applied to a copy of the tree in build/mutations.
-That scenario must then have a red seed, which must be green without the patch.
+That scenario must then have a red seed, which must be green without the patch. If chance rarely leads to the bug, the
+patch also or only has a line "Test: FOLDER/SUITE". It is then enough that this suite fails.
 """
 
 import argparse
@@ -46,26 +47,46 @@ def configure():
     patched = {name for patch in HERE.glob("*.patch") for name in re.findall(r"^\+\+\+ b/(\S+)", patch.read_text(), re.MULTILINE)}
     script = COPY / "patched_files.cmake"
     script.write_text(f"cmake_language(DEFER CALL set_source_files_properties {' '.join(sorted(patched))}\n"
-                      "  DIRECTORY replication PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)\n")
+                      "  DIRECTORY crdt replication PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)\n")
     run("cmake", "--preset", "quick", f"-DCMAKE_PROJECT_INCLUDE={script}")
 
 
-def build():
-    run("cmake", "--build", "--preset", "quick", "--target", "phoenix_sim")
+def build(target="phoenix_sim"):
+    run("cmake", "--build", "--preset", "quick", "--target", target)
 
 
-def is_found(patch, unchanged):
-    scenario = re.search(r"^Scenario: (\w+)$", patch.read_text(), re.MULTILINE)[1]
-    restore_copy()
-    apply(patch)
+def find_red_seed(scenario, unchanged):
     build()
     search = [SIMULATOR, "--scenario", scenario, "--seeds", f"1..{SEEDS}", "--jobs", str(os.cpu_count()), "--stop"]
     output = subprocess.run(search, cwd=COPY, capture_output=True, text=True).stdout
     red = re.search(r"^RED seed (\d+): .*$", output, re.MULTILINE)
     if red:
         run(unchanged, "--scenario", scenario, "--seeds", red[1])
-    print(f"{patch.stem}: {scenario}: {red[0] if red else f'NOT FOUND in {SEEDS} seeds'}", flush=True)
-    return red is not None
+    return red and f"{scenario}: {red[0]}"
+
+
+def find_red_test(folder, suite):
+    def fails():
+        build(f"phoenix_tests_{folder}")
+        program = COPY / f"build/quick/tests/{folder}/phoenix_tests_{folder}"
+        return subprocess.run([program, f"--run_test={suite}"], cwd=COPY, capture_output=True).returncode != 0
+
+    if not fails():
+        return None
+    restore_copy()
+    if fails():
+        sys.exit(f"expected {folder}/{suite} to pass without the patch")
+    return f"{folder}/{suite} fails"
+
+
+def is_found(patch, unchanged):
+    scenario = re.search(r"^Scenario: (\w+)$", patch.read_text(), re.MULTILINE)
+    test = re.search(r"^Test: (\w+)/(\w+)$", patch.read_text(), re.MULTILINE)
+    restore_copy()
+    apply(patch)
+    found = scenario and find_red_seed(scenario[1], unchanged) or test and find_red_test(*test.groups())
+    print(f"{patch.stem}: {found or 'NOT FOUND'}", flush=True)
+    return bool(found)
 
 
 def main():

@@ -5,7 +5,6 @@
 
 #include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/lww_register.hpp>
@@ -24,7 +23,7 @@ namespace phoenix::replication {
 
 extern template class compiled_type<crdt::grow_counter>;
 extern template class compiled_type<crdt::pn_counter>;
-extern template class compiled_type<crdt::folding_counter>;
+extern template class compiled_type<crdt::resettable_counter>;
 extern template class compiled_type<crdt::bounded_counter<0>>;
 extern template class compiled_type<crdt::or_set<std::string>>;
 extern template class compiled_type<crdt::or_set<std::uint64_t>>;
@@ -33,7 +32,7 @@ extern template class compiled_type<crdt::lww_register<std::string>>;
 extern template class compiled_type<crdt::lww_map<std::string, int>>;
 extern template class compiled_type<crdt::sequence<char>>;
 extern template class compiled_type<crdt::or_map<std::string, crdt::resettable_counter_store>>;
-extern template class compiled_type<crdt::expiring<crdt::folding_counter>>;
+extern template class compiled_type<crdt::expiring<crdt::resettable_counter>>;
 extern template class compiled_type<crdt::expiring<crdt::or_set<std::string>>>;
 
 } // namespace phoenix::replication

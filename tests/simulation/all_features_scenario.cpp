@@ -1,11 +1,11 @@
 // Three or five nodes use disks, expiry, Raft, a keyspace, agents and TLS at once, with default options; half of the
 // clusters also agree on their members. Nodes start alone, are away for long, lose power together, or get an empty or
 // damaged volume. All steady clocks drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have
-// a memory limit, so that a few megabytes of expired data lead to an exclusion.
+// a memory limit, so that a few megabytes of expired data make them forget without the absent node.
 //
 // The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed
-// before its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded. A
-// majority read of a placed set or of an agent's field must have all elements that a majority had confirmed before it.
+// before its last acknowledged deadline, unless the remover had expired objects early, and could not reach the node of that
+// renewal. A majority read of a placed set or of an agent's field must have all elements that a majority had confirmed before it.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -67,7 +67,8 @@ struct session {
 
     struct removal {
         net::nanoseconds time;
-        std::vector<node_id> excluded;
+        /// The absent members, if the remover has had to expire objects without them.
+        std::vector<node_id> unheard;
     };
 
     /// The latest deadline that was written, whether acknowledged or not.
@@ -84,8 +85,11 @@ struct removal_watch final : replication::change_observer {
 
     void changed_locally(const replication::stored_object& object) noexcept override {
         if (object.is_removed() && object.key().starts_with(session_prefix)) {
+            const replication::node_status status = peer.status(replication::status_scope::brief);
+            // The counter may not include this removal yet.
+            const bool is_early = status.gc.early_expirations > 0 || status.memory.is_full;
             sessions[std::string(object.key())].removals.push_back(
-                {world.elapsed(), peer.status(replication::status_scope::brief).gc.excluded});
+                {world.elapsed(), is_early ? status.gc.absent : std::vector<node_id>()});
         }
     }
 
@@ -297,9 +301,8 @@ private:
                 }
             } catch (const std::system_error& e) {
                 using replication::errc;
-                if (e.code() != errc::provisional_time && e.code() != errc::members_absent &&
-                    e.code() != errc::reloading && e.code() != errc::fenced &&
-                    e.code() != errc::storage_full) {
+                if (e.code() != errc::provisional_time && e.code() != errc::memory_full &&
+                    e.code() != errc::fenced && e.code() != errc::storage_full) {
                     throw;
                 }
             }
@@ -460,11 +463,11 @@ private:
     }
 
     void judge(replication::node& peer) {
-        cluster_.blame(ledger_.judge(peer, peer.status().has, true));
+        cluster_.blame(ledger_.judge(peer, peer.status().has));
         for (const auto& [key, record] : sessions_) {
             for (const session::renewal& renewal : record.acknowledged) {
                 const auto is_excused = [&](const session::removal& removal) {
-                    return std::ranges::count(removal.excluded, renewal.node) > 0;
+                    return std::ranges::count(removal.unheard, renewal.node) > 0;
                 };
                 if (record.removals.empty()) {
                     if (renewal.deadline > world_.elapsed() + tolerance &&

@@ -157,7 +157,7 @@ private:
         } catch (const std::system_error& e) {
             using enum replication::errc;
             if (e.code() != limit_exceeded && e.code() != overloaded && e.code() != stopping &&
-                e.code() != fenced && e.code() != reloading) {
+                e.code() != fenced) {
                 history_.blame(on.options.id, std::string("refused an operation: ") + e.what());
             }
             return false;

@@ -378,6 +378,12 @@ void cluster::dismiss(std::size_t index) noexcept {
     cluster_[index + 1].has_left = true;
 }
 
+void cluster::abandon(std::size_t index) {
+    dismiss(index);
+    shape_.is_orderly = false;
+    world_.kill(cluster_[index + 1].machine());
+}
+
 void cluster::write_burst(std::size_t index, std::uint64_t writes) {
     member& own = cluster_.at(index + 1);
     own.post([this, &own, writes] {

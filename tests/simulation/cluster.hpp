@@ -100,6 +100,9 @@ public:
     /// Marks a machine as having left the cluster. The checks then ignore it.
     void dismiss(std::size_t index) noexcept;
 
+    /// Dismisses a node, and kills it. The writes that only this node has may be lost.
+    void abandon(std::size_t index);
+
     /// Makes `writes` client writes to a node, all in one iteration of the node's event loop.
     void write_burst(std::size_t index, std::uint64_t writes);
 

@@ -1,5 +1,6 @@
 // A machine is isolated while clients still write to it. Meanwhile, a second machine starts a node with the same id.
 // When the first machine returns, its writes must reach all nodes, although the second machine has a later incarnation.
+// But once a closing has ended the first process, it must be refused, and no other write may be lost.
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
@@ -40,8 +41,15 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     }
     for_up_to(2'000);
     nodes.rejoin(lost);
-    if (!all.run_until([&] { return nodes.peer(lost)->admin().is_fenced(); }, returning_max)) {
-        return nodes.blame("the node that was isolated does not know that it was fenced");
+    const auto is_refused = [&] {
+        return nodes.peer(lost)->admin().loading_obstacle().find("closing") != std::string::npos;
+    };
+    if (!all.run_until([&] { return nodes.peer(lost)->admin().is_fenced() || is_refused(); },
+                       returning_max)) {
+        return nodes.blame("the node that was isolated is neither fenced nor refused");
+    }
+    if (is_refused()) {
+        return nodes.abandon(lost);
     }
     nodes.dismiss(lost);
     if (random.below(2) == 0) {

@@ -59,6 +59,15 @@ struct frame_lie {
                replication::key_text(payload).find("phoenix.objects") != std::string_view::npos;
     }
 
+    /// True if the member misstates which dots are joined, forgotten or closed. The receiver would take live data for
+    /// removed, or itself for outdated.
+    [[nodiscard]] bool forges_removal() const {
+        return field.ends_with(".last_dot") || field.ends_with(".has_states") ||
+               field.find(".restored") != std::string::npos ||
+               is_in({"transfer_begin.dots", "transfer_begin.mark_", "transfer_begin.is_complete",
+                      "closing_report.state"});
+    }
+
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.
     [[nodiscard]] bool misleads_raft() const {
         constexpr std::string_view prefix = "raft_steps.";
@@ -148,7 +157,7 @@ std::vector<std::byte> frame_bugs::alter(const std::string& kind, std::span<cons
         const std::uint64_t right = fields.get(chosen);
         const frame_lie lie{original,   fields, found.field,
                             chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
-        if (lie.wrong != right && !lie.forges_content() && !lie.misleads_raft()) {
+        if (lie.wrong != right && !lie.forges_content() && !lie.forges_removal() && !lie.misleads_raft()) {
             record(kind, found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
             fields.set(chosen, lie.wrong);
             return fields.encode();

@@ -1,9 +1,9 @@
-// Clients create, delete and expire keys. Meanwhile, nodes restart, are cut off, are removed from the member list, and
-// return or leave for good. No deleted key may return, and no increment may be lost or counted twice. In the end, all
-// nodes must have the same content, and no metadata of removed data.
+// Clients create, delete and expire keys. Meanwhile, nodes restart, are cut off, and return or are removed from the member
+// list. No deleted key may return, and no increment may be lost or counted twice. In the end, all nodes must have the same
+// content, and no metadata of removed data.
 //
-// In a fifth of the runs, nodes keep very few batches. A returning node must then send whole objects, which may bring
-// back removed data. In that case, the run checks only that the nodes converge and lose no member of a set.
+// In half of the runs, nodes have no room for tombstones, and forget without the absent members. In a fifth, they keep
+// very few batches, so that a returning node must exchange whole objects.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -34,7 +34,6 @@ namespace phoenix::simulation {
 namespace {
 
 using namespace std::chrono_literals;
-using replication::departure;
 
 constexpr net::nanoseconds gc_faulty_time = 20s;
 constexpr net::nanoseconds gc_healing_max = 90s;
@@ -91,6 +90,7 @@ public:
           cluster_(options.seed, plan, options.journal) {
         requests_full_syncs_ = options.seed % 4 == 0;
         retires_early_ = options.seed % 3 == 2;
+        forgets_early_ = random_.below(2) == 0;
         while (cluster_.size() < shape_.nodes) {
             add_machine();
         }
@@ -122,15 +122,11 @@ public:
         std::string wrong = cluster_.repeat(gc_healing_max, [this] {
             for (gc_machine& each : cluster_) {
                 if (each.has_left) {
-                    remove_member(each, departure::with_loss);
+                    remove_member(each);
                     stop_dialling(each);
                 } else if (!each.machine().is_up()) {
                     world_.start(each.machine());
                 }
-            }
-            if (stale_handovers() > 0) {
-                // After a returning node has sent whole objects, nodes can differ until anti-entropy repairs them.
-                first().post([&at = first()] { at->admin().repair_now(); });
             }
             world_.run_for(1s);
             return judge_convergence();
@@ -153,6 +149,7 @@ private:
         options.tuning.delta.acks.repeat_interval = 1s;
         options.tuning.loading = {.links_max = 3s, .links_max_beside_open = 1s};
         options.tuning.gc = {.interval = 200ms, .search_interval = 1s};
+        options.gc.pinned_bytes_max = forgets_early_ ? 1 : 0;
         if (retires_early_) {
             options.tuning.gc.incarnations_kept = 1;
             options.gc.incarnation_retention = {};
@@ -229,7 +226,6 @@ private:
 
     void process_ends(const gc_machine& own) {
         const replication::node_status last = own->status();
-        stale_handovers_ += last.delta.stale_handovers;
         may_have_lost_ = may_have_lost_ || std::ranges::none_of(cluster_, [&](const gc_machine& other) {
                              return &other != &own && other.is_running() && !other.has_left &&
                                     expand(last.has).leq(expand(other->status().has));
@@ -238,14 +234,6 @@ private:
 
     [[nodiscard]] std::size_t count(bool gc_machine::* flag) const {
         return static_cast<std::size_t>(std::ranges::count(cluster_, true, flag));
-    }
-
-    [[nodiscard]] std::uint64_t stale_handovers() const {
-        std::uint64_t sum = stale_handovers_;
-        for (const gc_machine& each : cluster_) {
-            sum += each.is_running() ? each->status().delta.stale_handovers : 0;
-        }
-        return sum;
     }
 
     [[nodiscard]] bool is_full_mesh() const {
@@ -289,18 +277,15 @@ private:
         });
     }
 
-    /// Isolates a node, whose clients go on writing. In most cases, also removes the node from the member list.
+    /// Isolates a node, whose clients go on writing. A node that never returns is removed from the member list.
     void send_away(gc_machine& own, bool is_for_good) {
         own.is_away = true;
         own.has_left = is_for_good;
         may_have_lost_ = may_have_lost_ || is_for_good;
         world_.isolate(own.machine());
-        if (is_for_good || random_.below(5) > 0) {
-            world_.after(1700ms, [this, &own] {
-                remove_member(own, own.has_left ? departure::with_loss : departure::for_now);
-            });
-        }
-        if (!is_for_good) {
+        if (is_for_good) {
+            world_.after(1700ms, [this, &own] { remove_member(own); });
+        } else {
             world_.after(std::chrono::milliseconds(random_.between(1'800, 6'000)), [this, &own] {
                 own.is_away = false;
                 world_.rejoin(own.machine());
@@ -318,14 +303,14 @@ private:
         }
     }
 
-    void remove_member(gc_machine& gone, departure kind) {
-        if (gone.has_left && gone.machine().is_up()) {
+    void remove_member(gc_machine& gone) {
+        if (gone.machine().is_up()) {
             world_.kill(gone.machine());
         }
         const auto asked = std::ranges::find_if(
             cluster_, [](const gc_machine& each) { return !each.is_away && each.is_running(); });
         if (asked != cluster_.end()) {
-            asked->forgets.request(gone.options.id, kind);
+            asked->forgets.request(gone.options.id);
         }
     }
 
@@ -391,9 +376,7 @@ private:
         if (!may_have_lost_ && !ledger_.written().leq(joined)) {
             return "a write is lost, although each process had handed over everything";
         }
-        const bool is_exact = stale_handovers() == 0;
-        world_.note(is_exact ? "the content must be exact" : "a stale node has handed over whole objects");
-        return ledger_.judge(*first(), joined, is_exact);
+        return ledger_.judge(*first(), joined);
     }
 
     const cluster_shape shape_;
@@ -402,10 +385,10 @@ private:
     bool is_writing_ = true;
     bool requests_full_syncs_ = false;
     bool retires_early_ = false;
+    bool forgets_early_ = false;
     summary_table summaries_;
     /// True if a process has ended with batches that no other process had.
     bool may_have_lost_ = false;
-    std::uint64_t stale_handovers_ = 0;
     scenario_cluster<gc_machine> cluster_;
     net::sim::world& world_ = cluster_.world;
 };

@@ -1,8 +1,8 @@
 #include "ledger.hpp"
 
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -58,7 +58,7 @@ template <class Texts>
 replication::type_registry ledger::types() {
     replication::type_registry all;
     resp::add_redis_value(all);
-    all.add<crdt::folding_counter>("tally");
+    all.add<crdt::resettable_counter>("tally");
     all.add<timed_set>("timed set");
     return all;
 }
@@ -77,7 +77,7 @@ std::set<std::size_t> ledger::read(replication::node& on, const std::string& key
     case kind::field:
         return bits_of(value.field("count").number().value());
     case kind::tally:
-        return bits_of(on.open<crdt::folding_counter>(key)->value());
+        return bits_of(on.open<crdt::resettable_counter>(key)->value());
     case kind::timed_set:
         break;
     }
@@ -102,7 +102,7 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
             static_cast<void>(value.count_field("count", -bit));
         });
     case kind::tally:
-        return on.open<crdt::folding_counter>(key).update([&](auto tally) { tally.increment(bit); });
+        return on.open<crdt::resettable_counter>(key).update([&](auto tally) { tally.increment(bit); });
     case kind::timed_set:
         return on.open<timed_set>(key).update([&](auto set) { set.add(name); });
     }
@@ -110,7 +110,7 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
 
 void ledger::remove(replication::node& on, const std::string& key, kind what) {
     if (what == kind::tally) {
-        on.open<crdt::folding_counter>(key).remove();
+        on.open<crdt::resettable_counter>(key).remove();
     } else if (what == kind::timed_set) {
         on.open<timed_set>(key).remove();
     } else if (what == kind::field && random_.below(2) == 0) {
@@ -192,14 +192,11 @@ std::string ledger::describe(replication::node& on, const std::string& error) co
     return text;
 }
 
-std::string ledger::judge(replication::node& on, const crdt::version_vector& joined, bool is_exact) const {
+std::string ledger::judge(replication::node& on, const crdt::version_vector& joined) const {
     const auto is_applied = [&](const replication::write_mark& write) {
         return joined.at(write.origin) >= write.number;
     };
     for (const auto& [key, record] : records_) {
-        if (!is_exact && record.what != kind::set) {
-            continue;
-        }
         const std::set<std::size_t> shown = read(on, key, record.what);
         if (!shown.empty() && *shown.rbegin() >= record.units.size()) {
             return "a count of " + key + " was doubled";
@@ -209,7 +206,7 @@ std::string ledger::judge(replication::node& on, const crdt::version_vector& joi
         for (std::size_t number = 0; number < record.units.size(); ++number) {
             const unit& each = record.units[number];
             const std::string name = "unit " + std::to_string(number) + " of " + key;
-            if (is_exact && shown.contains(number) && std::ranges::any_of(each.removals, is_applied)) {
+            if (shown.contains(number) && std::ranges::any_of(each.removals, is_applied)) {
                 return name + " was removed, but has returned";
             }
             if (!shown.contains(number) && !may_vanish && is_applied(each.added) && each.removals.empty()) {

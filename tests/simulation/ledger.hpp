@@ -33,9 +33,8 @@ public:
     [[nodiscard]] const crdt::version_vector& written() const noexcept { return written_; }
 
     /// Returns an error in the content of a node, or an empty string. A write counts as applied if `joined` covers its
-    /// batch; other writes may be missing. If `is_exact` is false, only lost members of sets are reported.
-    [[nodiscard]] std::string judge(replication::node& on, const crdt::version_vector& joined,
-                                    bool is_exact) const;
+    /// batch; other writes may be missing.
+    [[nodiscard]] std::string judge(replication::node& on, const crdt::version_vector& joined) const;
 
     /// Finds the key that `error` names, and describes the state of that key on one node.
     [[nodiscard]] std::string describe(replication::node& on, const std::string& error) const;

@@ -2,10 +2,8 @@
 //
 // 1. A number never stands for two different lists.
 // 2. A node exchanges data only with the members of its list.
-// 3. A node forgets removals only if all members of its list have had their batches while they used the same list.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
@@ -16,8 +14,6 @@
 #include <map>
 #include <span>
 #include <string>
-#include <utility>
-#include <vector>
 
 namespace phoenix::simulation {
 
@@ -29,13 +25,7 @@ public:
         observer(members_judge& judge, const replication::member_service& service) noexcept
             : judge_(judge), service_(service) {}
 
-        /// The node must exist until stop() is called.
-        void start(const replication::node& watched);
-        void stop();
-
     private:
-        friend class members_judge;
-
         [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
         void receive(net::monotonic_time, replication::link_id, const codec::received_frame&) override {}
@@ -48,16 +38,12 @@ public:
 
         members_judge& judge_;
         const replication::member_service& service_;
-        const replication::node* node_ = nullptr;
         const replication::membership* others_ = nullptr;
         node_id id_ = 0;
         /// The number of the node's list at the end of its last tick.
         std::uint64_t list_ = 0;
         std::map<replication::link_id, std::uint64_t> links_;
     };
-
-    /// Checks the watermarks that were raised since the last call. Observers also call this before their list changes.
-    void check_watermarks();
 
     /// The first violation; empty if there was none.
     [[nodiscard]] const std::string& violation() const noexcept { return violation_; }
@@ -72,18 +58,10 @@ public:
 
 private:
     void record_list(node_id node, const replication::members_status& status);
-    /// Returns a member of a list that has not had a batch under this list; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_lacking(std::uint64_t list, const crdt::replica_id& origin,
-                                             std::uint64_t number);
     void blame(const std::string& wrong);
 
-    std::map<std::uint64_t, const observer*> observers_;
     /// The members and addresses of each list, by its number.
     std::map<std::uint64_t, std::map<node_id, std::string>> lists_{{0, {}}};
-    /// By node and list: the batches that any process of the node has had while it used the list.
-    std::map<std::pair<std::uint64_t, std::uint64_t>, crdt::version_vector> had_;
-    /// The join of all watermarks that were checked.
-    crdt::version_vector collected_;
     std::string violation_;
 };
 

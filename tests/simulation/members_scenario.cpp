@@ -1,4 +1,4 @@
-// Nodes join a Raft-managed member list, leave, are removed, return and change their addresses. Meanwhile, clients
+// Nodes join a Raft-managed member list, leave, are removed, return empty and change their addresses. Meanwhile, clients
 // create and delete keys, and networks, disks, processes and clocks fail. members_judge.hpp checks the contracts of the
 // list all the time. In the end, all nodes must have the same list and the same content, no write may be lost unless
 // all its holders were, no deleted data may have returned, and all deletions must be forgotten.
@@ -45,7 +45,6 @@ constexpr std::uint16_t first_member_port = 7000;
 
 struct member_process {
     replication::member_service* members = nullptr;
-    std::shared_ptr<members_judge::observer> watch;
     net::event stop_wanted;
     net::event leave_wanted;
     /// The nodes that this process must remove.
@@ -62,10 +61,11 @@ struct member_machine : test_node {
     bool is_isolated = false;
     /// True if the machine was removed and never returns.
     bool is_gone = false;
-    /// True once the cluster has refused to remove this node for good, unless a loss is accepted.
-    bool may_have_last_copies = false;
-    /// True once the machine has data on its disk that it has loaded while it was linked to all members.
-    bool has_heard_all = false;
+    /// The number of directories for objects that it has given up, and the last incarnation that used one of them.
+    std::size_t volumes = 0;
+    std::uint64_t emptied_after = 0;
+    /// The highest incarnation of its ended processes.
+    std::uint64_t last_incarnation = 0;
     /// Valid while the node runs.
     member_process* process = nullptr;
 
@@ -73,10 +73,12 @@ struct member_machine : test_node {
 
     [[nodiscard]] std::uint16_t port() const { return options.listen.at(0).port(); }
 
-    /// True if the peers have died with the changes that this process handed over before a reload.
-    [[nodiscard]] bool needs_restart() const {
-        const auto disk = get()->status().durability;
-        return disk && disk->needs_restart;
+    [[nodiscard]] std::string data_directory() const { return "/data" + std::to_string(volumes); }
+
+    /// Gives the next process an empty directory for its objects. The node keeps its list and its votes.
+    void empty_directory() {
+        ++volumes;
+        emptied_after = last_incarnation;
     }
 
 private:
@@ -132,8 +134,7 @@ public:
     [[nodiscard]] std::string describe() const {
         return std::to_string(cluster_.size()) + " nodes, " +
                std::to_string(std::ranges::count(cluster_, true, &member_machine::can_vote)) +
-               " that can vote, " + std::to_string(judge_.latest()) + " lists" +
-               (has_stale_handover() ? ", a stale handover" : "");
+               " that can vote, " + std::to_string(judge_.latest()) + " lists";
     }
 
     /// Causes a random event, and lets some time pass.
@@ -144,6 +145,8 @@ public:
             // Only time passes.
         } else if (!chosen.is_wanted || !chosen.machine().is_up()) {
             switch_on(chosen);
+        } else if (chosen.is_running() && chosen->admin().is_banned()) {
+            empty_banned(chosen);
         } else if (event < 6) {
             restart(chosen, event < 2, event % 2 == 0);
         } else if (event < 9 && chosen.is_running()) {
@@ -157,7 +160,7 @@ public:
                 restart(each, true, true);
             }
         }
-        pass(std::chrono::milliseconds(random_.between(20, 700)));
+        world_.run_for(std::chrono::milliseconds(random_.between(20, 700)));
     }
 
     /// Stops the writes and the faults, and waits until the nodes converge. Returns an error, or an empty string.
@@ -168,10 +171,7 @@ public:
         cluster_[1].is_wanted = true;
         std::string wrong = cluster_.repeat(members_healing_max, [this]() -> std::string {
             std::ranges::for_each(cluster_, [this](member_machine& each) { attend(each); });
-            if (has_stale_handover()) {
-                cluster_[1].post([this] { cluster_[1]->admin().repair_now(); });
-            }
-            pass(1s);
+            world_.run_for(1s);
             if (!violation().empty()) {
                 return {};
             }
@@ -205,9 +205,7 @@ private:
             member_process& process = own.keep<member_process>();
             own.process = &process;
             process.members = peer.admin().members();
-            process.watch = std::make_shared<members_judge::observer>(judge_, *process.members);
-            peer.admin().add_service(process.watch);
-            process.watch->start(peer);
+            peer.admin().add_service(std::make_shared<members_judge::observer>(judge_, *process.members));
             return net::with_scope(&agreeing_cluster::serve_until_stopped, this, std::ref(own));
         };
         own.on_end = [this, &own] {
@@ -218,7 +216,8 @@ private:
     [[nodiscard]] net::task<> prepare(member_machine& own) {
         if (own.has_disk()) {
             co_await ensure_directory("/raft");
-            co_await ensure_directory("/data");
+            const std::string data = own.data_directory();
+            co_await ensure_directory(data);
         }
         configure(own);
     }
@@ -246,7 +245,7 @@ private:
         options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
         options.tuning.raft_group.trailing_entries = 5;
         if (own.keeps_data) {
-            options.directory = "/data";
+            options.directory = own.data_directory();
             options.tuning.durability.journal.segment_bytes = 32UL * 1024;
             options.tuning.durability.snapshot_after_bytes = 32UL * 1024;
         }
@@ -292,12 +291,6 @@ private:
         member_process& process = *own.process;
         for (;;) {
             co_await net::sleep_for(200ms);
-            const auto is_heard = [&own](const auto& member) {
-                return member.first == own.id || own.is_linked(member.first);
-            };
-            own.has_heard_all = own.has_heard_all ||
-                                (own.keeps_data && !own->is_loading() && judge_.members().contains(own.id) &&
-                                 std::ranges::all_of(judge_.members(), is_heard));
             if (own.id == 1 && process.members->status().number == 0) {
                 const replication::result<std::uint64_t> founded = co_await process.members->bootstrap();
                 own.note("founds the list: " + text_of(founded));
@@ -306,9 +299,6 @@ private:
                 const replication::result<std::uint64_t> removed =
                     co_await process.members->remove(node_id(next.key()), next.mapped(), 2s);
                 own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
-                if (!removed && removed.reason.find("departure::with_loss") != std::string::npos) {
-                    cluster_[node_id(next.key())].may_have_last_copies = true;
-                }
             }
         }
     }
@@ -334,16 +324,15 @@ private:
     }
 
     /// Notes which writes may be lost with a process. A node that has left has no such excuse.
-    void process_ends(const member_machine& own) {
-        own.process->watch->stop();
+    void process_ends(member_machine& own) {
         const replication::node_status last = own->status();
-        stale_handovers_ += last.delta.stale_handovers;
+        own.last_incarnation = std::max(own.last_incarnation, last.self.incarnation);
         if (!own.is_wanted && !own.is_gone) {
             return;
         }
         crdt::version_vector elsewhere;
         for (const member_machine& each : cluster_) {
-            // A node that leaves or reloads relies on the reports of this process, and may be about to drop its data.
+            // A node that leaves relies on the reports of this process, and may be about to drop its data.
             if (&each != &own && each.is_running() && each.is_wanted &&
                 !each.process->leave_wanted.is_set() && !each->is_loading()) {
                 elsewhere.merge(each->status().has);
@@ -361,17 +350,23 @@ private:
 
     // --- Events.
 
-    void pass(net::nanoseconds time) {
-        world_.run_for(time);
-        judge_.check_watermarks();
-    }
-
     void switch_on(member_machine& own) {
         // A process that has left may still be stopping.
         if (!own.machine().is_up()) {
+            // Some nodes that have left return with their objects, and are banned.
+            if (!own.is_wanted && random_.below(4) != 0) {
+                own.empty_directory();
+            }
             own.is_wanted = true;
             world_.start(own.machine());
         }
+    }
+
+    void empty_banned(member_machine& own) {
+        world_.kill(own.machine());
+        world_.run_for(10ms);
+        own.empty_directory();
+        world_.start(own.machine());
     }
 
     void restart(member_machine& own, bool crashes, bool moves) {
@@ -404,14 +399,17 @@ private:
         } else if (!other.is_gone) {
             switch_on(other);
         }
-        pass(1500ms);
+        world_.run_for(1500ms);
     }
 
-    /// Isolates a node, whose clients go on writing, and tries to remove it.
+    /// Isolates a node, whose clients go on writing, and may try to remove it.
     void send_away(member_machine& own, bool is_for_good) {
         own.is_isolated = true;
         world_.isolate(own.machine());
-        world_.after(1500ms, [this, &own] { ask_to_remove(own, departure::for_now); });
+        if (own.id != 1 && (is_for_good || random_.below(2) == 0)) {
+            const departure kind = random_.below(2) == 0 ? departure::for_good : departure::with_loss;
+            world_.after(1500ms, [this, &own, kind] { ask_to_remove(own, kind); });
+        }
         world_.after(std::chrono::milliseconds(random_.between(1'600, 5'000)), [this, &own, is_for_good] {
             if (is_for_good && judge_.latest() != 0 && !judge_.members().contains(own.id)) {
                 own.is_gone = true;
@@ -434,28 +432,8 @@ private:
         }
     }
 
-    /// True if node 1 names a former member that is switched off as the reason why it cannot forget.
-    [[nodiscard]] bool pins_objects(const member_machine& own) const {
-        const member_machine& first = cluster_[1];
-        return !own.is_wanted && !judge_.members().contains(own.id) && first.is_running() &&
-               first->status().gc.blocked_by == own.id;
-    }
-
-    /// True if fewer than half of the members can know that they have lost no write. A refusal to remove another node
-    /// without a loss is then right, even if nothing is missing.
-    [[nodiscard]] bool are_most_in_doubt() const {
-        const auto sure = std::ranges::count_if(judge_.members(), [this](const auto& member) {
-            return cluster_[member.first].has_heard_all && !cluster_[member.first].is_gone;
-        });
-        return 2 * sure < std::ssize(judge_.members());
-    }
-
     /// Does what an operator must do once the faults have ended.
     void attend(member_machine& own) {
-        if (own.is_gone || pins_objects(own)) {
-            const bool accepts_loss = own.may_have_last_copies && are_most_in_doubt();
-            return ask_to_remove(own, accepts_loss ? departure::with_loss : departure::for_good);
-        }
         if (own.is_wanted || own.id == 1) {
             switch_on(own);
         }
@@ -465,9 +443,10 @@ private:
         const bool is_last_voter = std::ranges::none_of(cluster_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own->admin().is_fenced() || own.needs_restart() ||
-            (own.process->leave_wanted.is_set() && is_last_voter)) {
-            // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
+        if (own->admin().is_banned()) {
+            empty_banned(own);
+        } else if (own->admin().is_fenced() || (own.process->leave_wanted.is_set() && is_last_voter)) {
+            // Its clock was set back, or all other voters have left while it was leaving.
             restart(own, false, false);
         } else if (const auto row = judge_.members().find(own.id);
                    row == judge_.members().end() || row->second.empty()) {
@@ -507,8 +486,7 @@ private:
                 continue;
             }
             if (!each.is_running() || each.is_isolated || each->is_loading() ||
-                each.process->stop_wanted.is_set() || each.process->leave_wanted.is_set() ||
-                each.needs_restart()) {
+                each.process->stop_wanted.is_set() || each.process->leave_wanted.is_set()) {
                 return "node " + std::to_string(each.id) + " is not open";
             }
             wanted[each.id] = each.address();
@@ -569,8 +547,9 @@ private:
         for (const auto& [origin, number] : ledger_.written()) {
             const auto excused = surviving_.find(origin);
             const member_machine& writer = cluster_[origin.node];
-            const std::uint64_t on_disk =
-                writer.is_wanted && !writer.has_damaging_disk ? durable_.at(origin) : 0;
+            const bool has_its_disk =
+                writer.is_wanted && !writer.has_damaging_disk && origin.incarnation > writer.emptied_after;
+            const std::uint64_t on_disk = has_its_disk ? durable_.at(origin) : 0;
             const std::uint64_t held =
                 excused != surviving_.end() ? std::min(excused->second, number) : number;
             if (joined.at(origin) < std::max(held, on_disk)) {
@@ -578,17 +557,7 @@ private:
                        (joined.at(origin) < on_disk ? "durable" : "never without a running holder");
             }
         }
-        const bool is_exact = !has_stale_handover();
-        world_.note(is_exact ? "the content must be exact" : "a stale node has sent whole objects");
-        return ledger_.judge(first, joined, is_exact);
-    }
-
-    /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ
-    /// until they compare their objects (docs/internals/absent-members.md).
-    [[nodiscard]] bool has_stale_handover() const {
-        return stale_handovers_ > 0 || std::ranges::any_of(cluster_, [](const member_machine& each) {
-                   return each.is_running() && each->status().delta.stale_handovers > 0;
-               });
+        return ledger_.judge(first, joined);
     }
 
     net::sim::random_source random_;
@@ -600,7 +569,6 @@ private:
     crdt::version_vector durable_;
     /// For each origin of which some batches have been without a running holder: the last batch before those.
     std::map<crdt::replica_id, std::uint64_t> surviving_;
-    std::uint64_t stale_handovers_ = 0;
     scenario_cluster<member_machine> cluster_;
     net::sim::world& world_ = cluster_.world;
 };

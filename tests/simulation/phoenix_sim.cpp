@@ -20,7 +20,8 @@ int main(int count, char** arguments) {
           "all nodes are restarted, one after the other: none opens to clients before it has caught up",
           &run_rolling},
          {"fenced",
-          "clients write to an isolated node while another machine takes over its id: no write is lost",
+          "clients write to an isolated node while another machine takes over its id: it is fenced, or "
+          "refused",
           &run_fenced},
          {"clocks", "clocks are wrong by hours, and jump: this ends no link, and restarted nodes open again",
           &run_clocks},
@@ -35,10 +36,15 @@ int main(int count, char** arguments) {
           "is lost",
           &run_durable},
          {"gc",
-          "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
+          "nodes restart, are cut off and removed while keys are deleted: none comes back, and all are "
+          "forgotten",
           &run_gc},
+         {"removals",
+          "long partitions, little memory, old disks and moves: no read shows removed data, or lacks other "
+          "data",
+          &run_removals},
          {"members",
-          "3 to 9 nodes join a Raft-managed list, leave, are removed, return and move: no write is lost or "
+          "3 to 9 nodes join a Raft-managed list, leave, are removed and move: no write is lost or "
           "comes "
           "back",
           &run_members},

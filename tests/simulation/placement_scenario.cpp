@@ -1,5 +1,5 @@
 // Clients on all nodes increment counters in a keyspace, and wait for a majority. Meanwhile, networks, processes and
-// clocks fail, nodes join, and nodes are removed: one for good, and others while they are cut off.
+// clocks fail, nodes join, and nodes are removed while they are down. One of them never returns.
 //
 // Each write adds 1 to a digit of its own in a counter, in base 4. So a counter shows which writes it contains, and
 // whether one was applied twice. The promise for an acknowledged write is judged throughout the run: its copies, plus
@@ -146,9 +146,10 @@ private:
             leaver_ = &cluster_.any(random_);
             world_.kill(leaver_->machine());
         }
-        // This succeeds only for a node that is down or cut off. The member lists then differ.
-        if (const placed_machine& by = cluster_.any(random_); by.is_running() && random_.below(4) == 0) {
-            forgetters_[by.options.id].request(cluster_.any(random_).options.id);
+        // The member lists then differ. Running nodes are spared, or two sides of a partition could ban each other.
+        const placed_machine& by = cluster_.any(random_);
+        if (const placed_machine& gone = cluster_.any(random_); by.is_running() && !gone.is_running()) {
+            forgetters_[by.options.id].request(gone.options.id);
         }
         if (placed_machine& chosen = cluster_.any(random_); has_orderly_stops && &chosen != leaver_) {
             random_.below(50) == 0 ? world_.stop(chosen.machine()) : world_.start(chosen.machine());
@@ -264,7 +265,7 @@ private:
             return;
         }
         if (each.is_running() && !each->admin().is_fenced() && leaver_ != nullptr) {
-            forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
+            forgetters_[each.options.id].request(leaver_->options.id);
             each->admin().stop_dialling(leaver_->address());
         }
         cluster_.revive(each);
@@ -278,7 +279,7 @@ private:
                 if (named != 0 && named != each.options.id) {
                     world_.kill(cluster_[named].machine());
                     world_.run_for(100ms);
-                    forgetters_[each.options.id].request(named, replication::departure::with_loss);
+                    forgetters_[each.options.id].request(named);
                     world_.run_for(1s);
                     return;
                 }
@@ -292,7 +293,7 @@ private:
             if (&each == leaver_) {
                 continue;
             }
-            if (!each.is_running() || each->admin().is_fenced() ||
+            if (!each.is_running() || each->admin().is_fenced() || each->admin().is_banned() ||
                 !each.placed->space.status().is_settled()) {
                 return "node " + std::to_string(each.options.id) + " does not settle";
             }

@@ -71,8 +71,9 @@ public:
     }
 
     /// Starts a machine that is down, and restarts a node that is fenced because it began with a clock that was behind.
+    /// Also restarts a banned node, which helps if it has no disk.
     void revive(const test_node& which) {
-        if (which.is_running() && which->admin().is_fenced()) {
+        if (which.is_running() && (which->admin().is_fenced() || which->admin().is_banned())) {
             world.kill(which.machine());
         }
         world.start(which.machine());

@@ -19,6 +19,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_repair_tree(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_durable(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_gc(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_removals(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_members(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_raft(const net::sim::run_options& options);

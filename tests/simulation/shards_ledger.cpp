@@ -26,7 +26,6 @@ namespace {
 using stored_set = crdt::expiring<shards_ledger::element_set>;
 using stored_counter = crdt::expiring<replication::counter>;
 
-/// A share with a huge total is not collected before its incarnation ends (crdt/detail/share_table.hpp).
 constexpr std::size_t items_per_object = 14;
 
 constexpr const char* shards_backup_path = "/backup";
@@ -174,9 +173,8 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
     level = replication::consistency_level::majority.durable();
     const replication::result<bool> renewed =
         co_await space.persist<element_set>(made.key, replication::call_options(level, timeout));
-    // So it may if those nodes are excluded, or lose their disks.
-    only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1 ||
-                       from.machine->options.gc.pinned_bytes_max != 0;
+    // So it may if those nodes lose their disks.
+    only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1;
     from.machine->note(fmt::format("{} is renewed: {}", made.key, !only.may_be_gone));
     co_return renewed.is_ok();
 }

@@ -1,7 +1,7 @@
 // Shards move between nodes with disks, while clients write, read, list and back up (shards_ledger.hpp). Nodes
-// join and leave. Two can be away at once, be removed meanwhile, and return with their disk or with an empty one. A node
-// can be removed for good, and return all the same. A file is deleted, cut or zeroed. Networks, disks and clocks fail, and all machines lose power at once,
-// preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
+// join and leave. Two can be away at once, and return with their disk or with an empty one. A node can be removed, and
+// return all the same. A file is deleted, cut or zeroed. Networks, disks and clocks fail, and all machines lose power at
+// once, preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
 //
 // Each answer must be right for its level, or an error. After the random faults, nodes keep coming and going; while a
 // majority of a shard's copies is open and linked, its requests must then succeed.
@@ -43,8 +43,8 @@ enum class machine_stage : std::uint8_t {
     leaving,
     left,
     away,   ///< cut off or switched off, until `returns_at`
-    lost,   ///< switched off, and to be removed for good
-    banned, ///< removed for good, and running with its old disk until `returns_at`
+    lost,   ///< switched off, and to be removed
+    banned, ///< removed, and running with its old disk until `returns_at`
 };
 
 struct shard_machine : placed_machine {
@@ -56,10 +56,11 @@ struct shard_machine : placed_machine {
 
     machine_stage stage = machine_stage::member;
     net::nanoseconds returns_at{0};
-    /// These three apply while the machine is away.
+    /// These two apply while the machine is away.
     bool is_switched_off = false;
-    bool is_to_be_removed = false;
     bool loses_disk = false;
+    /// True if the node has begun to leave since it got its present disk.
+    bool may_have_left = false;
     /// The number of checked removals of a lost machine that were refused.
     std::size_t refusals = 0;
     /// The number of disks that the machine has lost, and the time at which it got the present one.
@@ -189,7 +190,6 @@ private:
         if (has_memory_limit_) {
             options.memory_max = 32UL << 20;
             options.gc.pinned_bytes_max = 1024;
-            options.tuning.gc.absence_min = 500ms;
         }
         if (has_short_logs_) {
             options.tuning.delta.frames.frame_bytes_max = 4096;
@@ -259,7 +259,7 @@ private:
         }
     }
 
-    /// Makes this node leave when it is told to, and removes the nodes that are away or lost.
+    /// Makes this node leave when it is told to, and removes the nodes that are lost.
     [[nodiscard]] net::task<> administer(shard_machine& own) {
         for (;;) {
             co_await net::sleep_for(250ms);
@@ -269,10 +269,7 @@ private:
             for (std::size_t index = 0; own.stage == machine_stage::member && index < cluster_.size();
                  ++index) {
                 shard_machine& other = cluster_.nodes()[index];
-                if (other.stage == machine_stage::away && other.is_to_be_removed) {
-                    [[maybe_unused]] const auto removed =
-                        co_await remove(own, other, replication::departure::for_now);
-                } else if (other.stage == machine_stage::lost) {
+                if (other.stage == machine_stage::lost) {
                     co_await remove_for_good(own, other);
                 }
             }
@@ -328,7 +325,7 @@ private:
         const replication::keyspace& space = own.placed->space;
         const replication::keyspace_counters counters = space.status().counters;
         tallies_["dropped_copies"] += counters.dropped;
-        tallies_["reloads"] += counters.reloads;
+        tallies_["early_collections"] += counters.early_collections;
         tallies_["collected_objects"] += counters.collected_objects;
         tallies_["expired_objects"] += counters.expired_objects;
         for (std::uint32_t shard = 0; shard < layout_.shards; ++shard) {
@@ -368,6 +365,7 @@ private:
         const std::size_t gone = count(machine_stage::away) + count(machine_stage::lost);
         const std::uint64_t event = random_.below(15);
         if (chosen.stage == machine_stage::left) {
+            give_new_volume(chosen);
             chosen.stage = machine_stage::member;
         } else if (event % 2 == 0 && may_damage_file_ && can_go && chosen.is_running() &&
                    layout_.factor > 1) {
@@ -376,8 +374,9 @@ private:
             add_machine();
         } else if (event < 6 && can_go && list_ == list_kind::raft && chosen.options.id != 1) {
             chosen.stage = machine_stage::leaving;
+            chosen.may_have_left = true;
         } else if (event < 11 && is_member && gone < shards_away_max) {
-            send_away(chosen, can_go);
+            send_away(chosen);
         } else if (event < 12 && can_go && gone < shards_away_max && can_lose_disk(chosen)) {
             --losses_left_;
             chosen.stage = machine_stage::lost;
@@ -407,13 +406,12 @@ private:
     }
 
     /// The clients of an isolated node go on.
-    void send_away(shard_machine& own, bool may_be_removed) {
+    void send_away(shard_machine& own) {
         own.loses_disk = random_.below(3) == 0 && can_lose_disk(own);
         losses_left_ -= own.loses_disk ? 1 : 0;
         own.stage = machine_stage::away;
         own.returns_at = world_.elapsed() + std::chrono::milliseconds(random_.between(1'500, 6'000));
         own.is_switched_off = random_.below(2) == 0;
-        own.is_to_be_removed = may_be_removed && list_ != list_kind::configured && random_.below(2) == 0;
         own.is_switched_off ? world_.lose_power(own.machine()) : world_.isolate(own.machine());
         tallies_["two_away"] += count(machine_stage::away) > 1 ? 1 : 0;
     }
@@ -426,8 +424,13 @@ private:
         if (own.stage != machine_stage::banned) {
             static_cast<void>(ledger_.add_loss(own.options.id, false));
         }
+        give_new_volume(own);
+    }
+
+    void give_new_volume(shard_machine& own) {
         own.options.directory = "/volume" + std::to_string(++own.volume);
         own.emptied_at = ledger_.now();
+        own.may_have_left = false;
     }
 
     void damage_file(shard_machine& own) {
@@ -464,6 +467,12 @@ private:
                 each.returns_at <= world_.elapsed()) {
                 bring_back(each);
             }
+            // The node has left, but has crashed before it could tell.
+            if (each.is_running() && each.may_have_left && each->admin().is_banned() &&
+                (each.stage == machine_stage::member || each.stage == machine_stage::leaving)) {
+                each.stage = machine_stage::left;
+                world_.lose_power(each.machine());
+            }
             if (each.is_running() && needs_restart(each) && random_.below(2) == 0) {
                 world_.kill(each.machine());
             }
@@ -498,9 +507,7 @@ private:
     }
 
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
-        const replication::node_status status = own->status(replication::status_scope::brief);
-        return status.is_fenced || (status.durability && status.durability->needs_restart) ||
-               own->admin().options().members != own.options.members;
+        return own->admin().is_fenced() || own->admin().options().members != own.options.members;
     }
 
     // --- The judge.
@@ -515,8 +522,7 @@ private:
                 present.push_back(&each);
             }
         }
-        // Without a majority of the cluster, a node refuses writes once the absent members pin too much memory.
-        if (present.empty() || (has_memory_limit_ && !is_majority(present))) {
+        if (present.empty()) {
             return;
         }
         for (int left = 4; left > 0; --left) {
@@ -532,20 +538,6 @@ private:
         if (!world_.run_until([&] { return std::ranges::all_of(present, is_served); }, 30s)) {
             ledger_.fail("a request does not end");
         }
-    }
-
-    /// In a gossiped list, only the nodes that others dial count, and each node dials the older ones.
-    [[nodiscard]] bool is_majority(const std::vector<shard_machine*>& present) const {
-        for (std::size_t size = list_ == list_kind::gossiped ? shards_founders : cluster_.size();
-             size <= cluster_.size(); ++size) {
-            const auto counts = [size](const shard_machine* each) {
-                return each->options.id <= size;
-            };
-            if (2 * static_cast<std::size_t>(std::ranges::count_if(present, counts)) <= size) {
-                return false;
-            }
-        }
-        return true;
     }
 
     [[nodiscard]] bool has_open_majority(const std::vector<shard_machine*>& present,

@@ -4,74 +4,78 @@ docs/reference/wire-encodings.md."""
 import re
 from itertools import groupby
 
-from phoenix.causal import UNSLICED_KEYS_MAX, Causal, Content, next_count
-from phoenix.counters import read_folding_share
+from phoenix.causal import UNSLICED_KEYS_MAX, Causal, Content, slices
+from phoenix.counters import read_counter
 from phoenix.crdts import NEVER, Crdt, State
-from phoenix.values import Reader, counted, plain_type, string, varint
+from phoenix.values import Reader, plain_type, varint
 
-STRING, MEMBERS, FIELDS = range(3)  # the slots, with which the paths of the entries begin
+STRING, MEMBERS, FIELDS, COUNTER, FIELD_COUNTERS, DEADLINES = range(6)  # the slots, with which the paths of entries begin
 TEXT, AMOUNT = plain_type(bytes), plain_type(int)
 
 
-class Shares:
-    """A folding counter with a third lane, which numbers the writes of the deadline."""
-
-    def __init__(self, reader=None):
-        shares = [read_folding_share(reader, lanes=3) for _ in reader.each()] if reader else []
-        self.sum = sum(share[0] for share in shares)
-        self.contents = [content for _, content, _, _ in shares if content]  # The counter is present if there are any.
-        self.deadline_writes = [(replica, total) for _, _, replica, (*_, total, floor) in shares if total > floor]
+def read_time(reader):
+    return reader.varint() or NEVER
 
 
-def read_register(causal, path):
-    """Returns (timestamp, dot, text) for each concurrent write."""
-    writes = causal.dot_fun(path, lambda reader: (reader.pair(), reader.string()))
-    return [(timestamp, dot, text) for dot, (timestamp, text) in writes.items()]
+def read_string(reader):
+    """Returns the timestamp, the text and the deadline."""
+    wall_us, flagged = reader.pair()
+    return (wall_us, flagged >> 1), reader.string(), read_time(reader) if flagged & 1 else NEVER
 
 
-def scalar(register, counter):
-    """Returns the text of a string or a field, or None if there is none."""
-    if not register and not counter.contents:
+def read_deadline(reader):
+    """Returns the time, and the covered counters by replica. A spare has None instead."""
+    time, is_spare = read_time(reader), reader.varint()
+    return time, None if is_spare else {reader.pair(): reader.varint() for _ in reader.each()}
+
+
+def scalar(register, count):
+    """Returns the text of a string or a field, or None if there is none. `register` has (timestamp, text) by dot."""
+    if not register and count is None:
         return None
-    text = max(register)[2] if register else b"0"
+    text = max((write[0], dot, write[1]) for dot, write in register.items())[2] if register else b"0"
     if re.fullmatch(rb"0|-?[1-9][0-9]{0,18}", text) and -2**63 <= int(text) < 2**63:
-        return b"%d" % max(-2**63, min(int(text) + counter.sum, 2**63 - 1))
+        return b"%d" % max(-2**63, min(int(text) + (count or 0), 2**63 - 1))
     return text
 
 
-def read_deadlines(reader):
-    times, covered = {}, {}
-    for _ in reader.each():
-        replica, number = reader.pair(), reader.varint()
-        times[replica, number] = reader.varint()
-        covered[replica] = reader.varint()
-    return times, covered
+def deadline_of(strings, deadlines):
+    renewals = [(time, covered) for time, covered in deadlines if covered is not None]
+    uncovered = [time for (replica, counter), (_, _, time) in strings.items()
+                 if all(counter > covered.get(replica, 0) for _, covered in renewals)]
+    return max([time for time, _ in renewals] + uncovered or [time for time, _ in deadlines], default=NEVER)
 
 
-def deadline_of(entries, counter, times, covered):
-    if any(path[0] == STRING and number > covered.get(replica, 0) for path, (replica, number), _ in entries):
-        return NEVER
-    return max((times.get(write, NEVER) for write in counter.deadline_writes), default=NEVER)
+def read_value(reader):
+    """Returns the value, the deadline, the entries, and the number of keys in all collections."""
+    causal = Causal(reader)
+    filled = reader.varint()
+
+    def read(slot, read_store, otherwise):
+        return read_store((slot,)) if filled >> slot & 1 else otherwise
+
+    def map_of(read_store):
+        return lambda path: causal.dot_map(path, Reader.string, read_store)
+
+    strings = read(STRING, lambda path: causal.dot_fun(path, read_string), {})
+    members = set(read(MEMBERS, map_of(causal.dot_fun), ()))
+    registers = read(FIELDS, map_of(lambda path: causal.dot_fun(path, lambda reader: (reader.pair(), reader.string()))), {})
+    count = read(COUNTER, lambda path: read_counter(causal, path), None)
+    counts = read(FIELD_COUNTERS, map_of(lambda path: read_counter(causal, path)), {})
+    deadlines = read(DEADLINES, lambda path: causal.dot_fun(path, read_deadline), {}).values()
+    fields = {field: text for field in registers | counts if (text := scalar(registers.get(field), counts.get(field))) is not None}
+    return (fields or members or scalar(strings, count), deadline_of(strings, deadlines), causal.entries,
+            len(members) + len(registers) + len(counts))
 
 
-def slots_content(entries):
+def content_of(entries):
     content = Content(entries)
     data = content.context + varint(sum({1 << entry.path[0] for entry in entries}))
     for slot, group in groupby(sorted(entries), lambda entry: entry.path[0]):
         inner = [entry._replace(path=entry.path[1:]) for entry in group]
-        data += content.dot_fun(inner) if slot == STRING else content.dot_map(inner, content.dot_fun)
-    return data
-
-
-def slices(entries, names, content_of):
-    """The entries begin in the first slice that the names of the counters do not fill."""
-    entries, pieces, count = sorted(entries, key=lambda entry: entry.dot), [], 16
-    while True:
-        taken = count if len(names) < count else 0
-        pieces.append(content_of(entries[:taken], names[:count]))
-        if len(entries) < taken:
-            return pieces
-        entries, names, count = entries[taken:], names[count:], next_count(count, len(pieces[-1]))
+        data += content.dot_map(inner, content.dot_fun) if slot in (MEMBERS, FIELDS, FIELD_COUNTERS) else content.dot_fun(inner)
+    # The content of a state or a slice that shows nothing is empty.
+    return data if read_value(Reader(data))[0] is not None else b""
 
 
 class RedisValue(Crdt):
@@ -82,38 +86,9 @@ class RedisValue(Crdt):
                   "hset": [b"\4", TEXT, TEXT], "hincrby": [b"\5", TEXT, AMOUNT], "hdel": [b"\6", TEXT]}
 
     def decode(self, reader):
-        parts = reader.varint()
-        register, members, registers, entries = [], set(), {}, []
-        if parts & 1:
-            causal = Causal(reader)
-            slots = reader.varint()
-            if slots & 1 << STRING:
-                register = read_register(causal, (STRING,))
-            if slots & 1 << MEMBERS:
-                members = set(causal.dot_map((MEMBERS,), Reader.string, causal.dot_fun))
-            if slots & 1 << FIELDS:
-                registers = causal.dot_map((FIELDS,), Reader.string, lambda path: read_register(causal, path))
-            entries = causal.entries
-        counter = Shares(reader) if parts & 2 else Shares()
-        deadlines = read_deadlines(reader) if parts & 4 else ({}, {})
-        deadline_ms = deadline_of(entries, counter, *deadlines)
-        counters = {reader.string(): Shares(reader) for _ in reader.each()} if parts & 8 else {}
-        counters = {field: shares for field, shares in counters.items() if shares.contents}
-        fields = {field: scalar(registers.get(field), counters.get(field, Shares())) for field in registers | counters}
-
-        def content_of(some, names):
-            if not (some or names or counter.contents):
-                return b""
-            by_field = [string(name) + counted(counters[name].contents) for name in sorted(names)]
-            return (slots_content(some) + counted(counter.contents) +
-                    varint(deadline_of(some, counter, *deadlines)) + counted(by_field))
-
-        if max(len(members) + len(registers), len(counters)) > UNSLICED_KEYS_MAX:
-            content = slices(entries, sorted(counters, reverse=True), content_of)
-        else:
-            content = [content_of(entries, counters)]
-        return State(fields or members or scalar(register, counter), NEVER if deadline_ms == NEVER else deadline_ms * 1000,
-                     content if any(content) else [])
+        value, deadline_ms, entries, keys = read_value(reader)
+        content = slices(entries, content_of) if keys > UNSLICED_KEYS_MAX else [content_of(entries)]
+        return State(value, NEVER if deadline_ms == NEVER else deadline_ms * 1000, content if value is not None else [])
 
 
 REDIS_VALUE = RedisValue()

@@ -22,6 +22,7 @@ using action = std::function<exit_code()>;
 [[nodiscard]] action define_get(CLI::App& command);
 [[nodiscard]] action define_health(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);
+[[nodiscard]] action define_accept_rollback(CLI::App& command);
 [[nodiscard]] action define_leave(CLI::App& command);
 [[nodiscard]] action define_list(CLI::App& command);
 [[nodiscard]] action define_may_stop(CLI::App& command);

@@ -1,4 +1,4 @@
-// phoenix-admin journal: prints and checks the data that a node keeps on disk, and repairs it if asked to.
+// phoenix-admin journal and accept-rollback: commands for the data that a node keeps on disk.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/inspection.hpp>
 
@@ -108,6 +108,21 @@ action define_journal(CLI::App& command) {
                 }
             }
         }
+    };
+}
+
+action define_accept_rollback(CLI::App& command) {
+    command.description(
+        "Let a node start on a restored volume, after all volumes of its cluster were restored");
+    command.footer(
+        "If only some volumes were restored, empty them instead: they could bring removed data back, and "
+        "undo confirmed writes.");
+    const auto directory = std::make_shared<std::string>();
+    command.add_option("DIRECTORY", *directory, "The node's directory. Stop the node first")->required();
+    return [directory] {
+        net::loop().run(replication::accept_rollback(*directory));
+        std::cout << "accepted: the next start of the node is not refused for the age of its data\n";
+        return succeeded;
     };
 }
 

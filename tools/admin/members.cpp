@@ -30,7 +30,6 @@ struct change_arguments {
     node_access access;
     std::string address;
     std::uint64_t node = 0;
-    bool is_forever = false;
     bool accepts_loss = false;
     bool is_forced = false;
     bool is_full_sync = false;
@@ -50,21 +49,18 @@ exit_code manage_members(const std::string& name, change_arguments& options) {
                       "This node is now the only voter on the member list. Remove the lost members next.");
     }
     const detail::members_command removal{members_verb::remove, phoenix::node_id(options.node),
-                                          options.accepts_loss ? departure::with_loss
-                                          : options.is_forever ? departure::for_good
-                                                               : departure::for_now,
+                                          options.accepts_loss ? departure::with_loss : departure::for_good,
                                           options.is_forced ? replication::removal_mode::forced
                                                             : replication::removal_mode::checked};
-    return report(options.ask(removal), fmt::format("Node {} is removed{}.", options.node,
-                                                    removal.kind == departure::for_now ? "" : " for good"));
+    return report(options.ask(removal), fmt::format("Node {} is removed for good.", options.node));
 }
 
 exit_code retire_peer(change_arguments& options) {
     for (;;) {
         const detail::admin_reply reply = options.ask(detail::members_command{members_verb::leave});
         if (!reply.is_pending) {
-            return report(reply,
-                          options.address + " has left. Stop it; if it is started again, it joins again.");
+            return report(reply, options.address +
+                                     " has left. Stop it. To join again, it needs an empty directory.");
         }
         std::cerr << "phoenix-admin leave: waiting: " << printable(reply.reason) << '\n';
         std::this_thread::sleep_for(std::chrono::seconds(1));
@@ -91,13 +87,10 @@ action define_members(CLI::App& command) {
     command.add_subcommand("recover",
                            "Make this node the only voter on the list, if a majority is lost for good");
     CLI::App& remove =
-        *command.add_subcommand("remove", "Stop waiting for a node that is down. A running one uses `leave`");
+        *command.add_subcommand("remove", "Remove a node that is down, for good. A running one uses `leave`");
     detail::bind_number(remove, "ID", options->node, "The node to remove", detail::whole_number{1})
         ->required();
-    remove.add_flag("--forever", options->is_forever,
-                    "Refuse the node until it starts with an empty directory");
-    remove.add_flag("--accept-loss", options->accepts_loss,
-                    "Like --forever, even if only that node has some data");
+    remove.add_flag("--accept-loss", options->accepts_loss, "Remove the node even if only it has some data");
     remove.add_flag("--force", options->is_forced, "Skip the checks of memory and of the majority");
     for (CLI::App* const each : command.get_subcommands({})) {
         each->fallthrough()->add_option("ADDRESS", options->address, address_help)->required();

@@ -41,6 +41,10 @@ groups:
         expr: (phoenix_gc_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_gc_blocked{step="collect"}
         annotations:
           summary: "{{ $labels.instance }} cannot free removed objects because of node {{ $labels.peer }}"
+      - alert: PhoenixRenewalsLost
+        expr: increase(phoenix_gc_late_renewals_total[1h]) > 0 or increase(phoenix_keyspace_gc_events_total{event="late_renewal"}[1h]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} has had renewals of objects that had already expired"
       - alert: PhoenixTimeProvisional
         expr: phoenix_cluster_time_provisional == 1
         for: 2m

@@ -2,8 +2,8 @@
 phoenix_sources(sources)
 list(REMOVE_ITEM sources phoenix_peer.cpp)
 # phoenix-admin needs only the type of the keys, so scripts/demo need not compile the server.
-set(value_sources keyspace/counter_totals.cpp keyspace/deadlines.cpp keyspace/redis_value.cpp
-  protocol/large_arguments.cpp protocol/protocol.cpp)
+set(value_sources keyspace/deadlines.cpp keyspace/redis_value.cpp protocol/large_arguments.cpp
+  protocol/protocol.cpp)
 list(REMOVE_ITEM sources ${value_sources})
 add_library(tool_resp_value STATIC ${value_sources})
 target_include_directories(tool_resp_value PUBLIC "${PROJECT_SOURCE_DIR}/tools")

@@ -56,10 +56,6 @@ public:
 
     ~node_cluster() override { replication::unstable::set_memory_gauge(node_, {}); }
 
-    [[nodiscard]] std::vector<node_id> absent_members() const override {
-        return node_.admin().absent_members();
-    }
-
     void log(net::log_level level, std::string_view event, std::string_view message) override {
         loop_.log(level, "resp.server", event, message);
     }
@@ -153,11 +149,15 @@ private:
 
 class node_clock final : public expiry_clock {
 public:
-    node_clock(net::loop& here, const replication::node& node) : loop_(here), node_(node) {}
+    node_clock(net::loop& here, replication::node& node) : loop_(here), node_(node) {}
 
     [[nodiscard]] unix_milliseconds now() const override { return node_.cluster_time() / 1000; }
 
     [[nodiscard]] unix_milliseconds stable_time() const override {
+        return replication::unstable::expiry_time(node_) / 1000;
+    }
+
+    [[nodiscard]] unix_milliseconds complete_time() const override {
         return node_.admin().stable_time() / 1000;
     }
 
@@ -169,7 +169,7 @@ public:
 
 private:
     net::loop& loop_;
-    const replication::node& node_;
+    replication::node& node_;
 };
 
 /// Deletes expired keys, a few at a time, until it is stopped.

@@ -124,16 +124,6 @@ void check(const welcome& message, const limits& /*bounds*/) {
 
 void check(const members& message, const limits& /*bounds*/) {
     require_ascending_nodes("members.rows", message.rows);
-    for (const member& row : message.rows) {
-        const identity* previous = nullptr;
-        for (const vector_entry& each : row.uncovered) {
-            if (each.origin.node != row.node || (previous != nullptr && each.origin <= *previous)) {
-                refuse("members.uncovered", "the incarnations of a row's node in ascending order, each once",
-                       each.origin.incarnation);
-            }
-            previous = &each.origin;
-        }
-    }
     check_formats(message.formats);
 }
 

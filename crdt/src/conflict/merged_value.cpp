@@ -303,7 +303,11 @@ private:
 class tree_writer {
 public:
     tree_writer(const context<value>& about, const causal_context& seen, const replica_id& here) noexcept
-        : about_(about), seen_(seen), last_dot_{here, std::max(seen.max(here), seen.start())} {}
+        : about_(about), seen_(seen), last_dot_{here, seen.max(here)} {
+        if (const dot_clock* const clock = dot_clock::of(here)) {
+            last_dot_.counter = std::max(last_dot_.counter, clock->floor);
+        }
+    }
 
     /// Each part on the path to a change is written again, so that it survives a concurrent removal with the change.
     void write(const part_tree& part, const std::string& path, const part_rule& rule, const value& next) {
@@ -497,7 +501,7 @@ private:
 
     const context<value>& about_;
     const causal_context& seen_;
-    const dot last_dot_;
+    dot last_dot_;
     std::vector<std::string> removed_;
     /// The writes that have a position. apply() makes them first, so each gets the dot that its position names.
     part_writes placed_;

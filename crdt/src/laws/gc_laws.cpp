@@ -68,23 +68,36 @@ struct twinned_replica {
     /// The join of the deltas in `seen`. It never collects.
     any_state twin;
     delta_set seen = {};
-    /// The deltas from before its collections. A node never joins these again, since they could undo a removal.
+    /// The deltas from before its collections and its watermark. A node never joins these again.
     delta_set settled = {};
-    /// The bounds of the objects that this incarnation has forgotten.
-    used_numbers used = {};
+    dot_clock clock = {};
+    /// The watermark, and the deltas that it covers.
+    dot_vector watermark = {};
+    delta_set marked = {};
     std::optional<std::size_t> last_delta = {};
     std::optional<stability_barrier> collection = {};
-    std::optional<stability_barrier> fold = {};
 };
 
-enum class change_kind : std::uint8_t { mutate, join, remove, collect, forget, retire, prepare, complete };
+/// The origin of a delta, as its batch would name it.
+struct delta_origin {
+    replica_id writer;
+    /// Covers the dots of this delta and of the writer's earlier ones.
+    std::uint64_t last_dot;
+    /// The position of the writer's previous delta; that of this one if there is none.
+    std::size_t previous;
+};
+
+enum class change_kind : std::uint8_t { mutate, join, remove, collect, forget, repack, tidy, fold };
+
+/// The ways in which the replicas drop their garbage after a history.
+enum class cleanup : std::uint8_t { collect, forget };
 
 /// A change that has just been made to the state of a replica.
 struct state_change {
     change_kind what;
     const twinned_replica& at;
     const any_state& before;
-    /// The delta that was made or joined, or the stable state of a collection.
+    /// The delta that was made or joined, or the earlier state of forget().
     const any_state& operand;
 };
 
@@ -98,9 +111,8 @@ public:
         : of(subject), gc(subject.gc), check_(check) {
         for (std::size_t number = 0; number < size; ++number) {
             replicas.emplace_back(number, replica_number(number), of.bottom(), of.bottom());
-            writers.push_back(replica_number(number));
+            replicas.back().clock.writer = replica_number(number);
         }
-        std::ranges::sort(writers);
     }
 
     void take(const step& next) {
@@ -116,7 +128,7 @@ public:
             }
             return;
         case step::kind::merge:
-            return merge(at, replicas[next.peer % replicas.size()]);
+            return merge(at, replicas[next.peer % replicas.size()], random.one_in(2));
         case step::kind::remove:
             return remove(at);
         case step::kind::restart:
@@ -125,26 +137,32 @@ public:
             return save(at);
         case step::kind::confirm:
             save(at);
-            confirm(at, at.collection);
-            return confirm(at, at.fold);
+            return confirm(at);
         case step::kind::collect:
-            return collect(at, next.seed % 2 != 0);
-        case step::kind::prepare_fold:
-            return prepare_fold(at, random);
-        case step::kind::complete_fold:
-            return complete_fold(at);
+            return collect(at);
+        case step::kind::tidy:
+            return tidy(at);
+        case step::kind::forget:
+            return forget(at);
+        case step::kind::close:
+            return restart_and_close(at, random);
+        case step::kind::fold:
+            if (find_folder() == nullptr) {
+                restart_and_close(at, random);
+            }
+            return fold();
         }
     }
 
     // --- Steps that a law takes after the history. Each is added to `sequel`.
 
-    void finish_pending_steps(random_source& random) {
+    void finish_pending_steps() {
+        if (const twinned_replica* const folder = find_folder()) {
+            then(step::kind::fold, *folder);
+        }
         for (twinned_replica& each : replicas) {
-            if (each.fold) {
-                then(random.one_in(3) ? step::kind::restart : step::kind::complete_fold, each);
-            }
             if (each.collection) {
-                then(step::kind::collect, each, 1);
+                then(step::kind::collect, each);
             }
         }
     }
@@ -155,23 +173,23 @@ public:
         take(next);
     }
 
-    void collect_everything() {
-        sequel += "  all replicas exchange their deltas, collect and retire, until nothing changes\n";
-        // A retirement makes new garbage, and so can the collection of a part that another part depends on.
+    void drop_all_garbage(cleanup way) {
+        sequel +=
+            fmt::format("  all replicas exchange their deltas, tidy, fold and {}, until nothing changes\n",
+                        way == cleanup::collect ? "collect" : "forget");
+        // A write that drops garbage makes new garbage, and so can the collection of a part that another depends on.
         constexpr int rounds_max = 8;
         bool has_changed = true;
         for (int round = 0; round < rounds_max && has_changed; ++round) {
             const std::size_t made = deltas.size();
             has_changed = false;
-            for (twinned_replica& each : replicas) {
-                for (const twinned_replica& other : replicas) {
-                    catch_up(each, other.seen);
-                }
-            }
+            close(replicas.front());
+            fold();
             for (twinned_replica& each : replicas) {
                 const any_state before = each.state;
                 each.collection.reset();
-                collect(each, each.number == 0);
+                tidy(each);
+                way == cleanup::collect ? collect(each) : forget(each);
                 has_changed = has_changed || each.state != before || deltas.size() > made;
             }
         }
@@ -201,36 +219,45 @@ public:
 
     /// True if a delta in the set follows one of the same writer that is missing.
     [[nodiscard]] bool has_gap(const delta_set& seen) const {
-        return std::ranges::any_of(seen, [&](std::size_t index) { return !seen.contains(previous_[index]); });
+        return std::ranges::any_of(
+            seen, [&](std::size_t index) { return !seen.contains(origins_[index].previous); });
     }
 
-    [[nodiscard]] any_state only(any_state whole, std::span<const replica_id> kept) const {
-        gc.keep_only(whole, kept);
-        return whole;
-    }
-
-    /// Returns the state as a node restores it after it has packed an idle object.
-    [[nodiscard]] any_state repacked(const any_state& original) const {
-        any_state restored = sent(original);
-        if (gc.write_start != nullptr) {
-            byte_writer out;
-            gc.write_start(out, original);
-            byte_reader in(out.bytes());
-            gc.read_start(in, restored);
+    [[nodiscard]] any_state forgotten(const twinned_replica& at, const any_state* other) const {
+        any_state delta = of.bottom();
+        if (!at.watermark.empty()) {
+            gc.forgotten(at.state, at.watermark, other, delta);
         }
-        return restored;
+        return delta;
+    }
+
+    /// Returns the state of `from`, as `to` joins it in a transfer. Uses forgotten(watermark) if `is_whole`,
+    /// and if that form can stand for the watermark.
+    [[nodiscard]] any_state transferred(const twinned_replica& from, const twinned_replica& to,
+                                        bool is_whole) const {
+        is_whole = is_whole && std::ranges::none_of(from.watermark, [](const dot_vector::entry& each) {
+                       return each.counter == dot_vector::closed;
+                   });
+        const any_state theirs = sent(from.state);
+        return theirs | sent(forgotten(from, is_whole ? nullptr : &to.state)) | forgotten(to, &theirs);
+    }
+
+    /// Returns the delta of a remove_all() at `at`, without changing the replica.
+    [[nodiscard]] any_state try_removal(const twinned_replica& at, any_state state) const {
+        dot_clock clock = at.clock;
+        const dot_clock::scope writing(clock);
+        return of.remove_all(state, at.id);
     }
 
     const any_subject& of;
     const gc_members& gc;
     std::vector<twinned_replica> replicas;
     std::vector<any_state> deltas;
-    /// The ids of all incarnations, sorted.
-    std::vector<replica_id> writers;
     std::string sequel;
 
 private:
     static constexpr std::uint64_t time_step = std::uint64_t{1} << 32;
+    static constexpr std::uint64_t incarnation_step = 1000;
 
     void report(change_kind what, const twinned_replica& at, const any_state& before,
                 const any_state& operand) const {
@@ -244,10 +271,14 @@ private:
     bool write(twinned_replica& at, change_kind what, Mutator mutator) {
         const any_state before = at.state;
         any_state delta = of.bottom();
+        // Two of three writes follow some to other objects.
+        at.clock.last += deltas.size() % 3;
+        at.clock.close();
+        const dot_clock::scope writing(at.clock);
         mutator(delta);
         const bool has_written = !delta.is_bottom();
         if (has_written) {
-            previous_.push_back(at.last_delta.value_or(deltas.size()));
+            origins_.push_back({at.id, at.clock.close(), at.last_delta.value_or(deltas.size())});
             at.last_delta = deltas.size();
             at.seen.insert(deltas.size());
             at.twin.join(deltas.emplace_back(sent(delta)));
@@ -286,21 +317,28 @@ private:
         }
     }
 
-    void merge(twinned_replica& at, const twinned_replica& peer) {
+    void merge(twinned_replica& at, const twinned_replica& peer, bool is_whole) {
         if (&peer != &at) {
+            const any_state theirs = transferred(peer, at, is_whole);
             at.seen.insert(peer.seen.begin(), peer.seen.end());
-            receive(at, sent(peer.state), peer.twin);
+            raise_watermark(at, peer.watermark, peer.marked);
+            receive(at, theirs, peer.twin);
         }
     }
 
-    void restart(twinned_replica& at) {
-        at.id.incarnation += 1000;
-        writers.insert(std::ranges::lower_bound(writers, at.id), at.id);
+    static void raise_watermark(twinned_replica& at, const dot_vector& dots, const delta_set& covered) {
+        at.watermark.merge(dots);
+        at.clock.forgotten = at.watermark.at(at.id);
+        at.marked.insert(covered.begin(), covered.end());
+        at.settled.insert(covered.begin(), covered.end());
+    }
+
+    static void restart(twinned_replica& at) {
+        at.id.incarnation += incarnation_step;
         at.state = sent(at.state);
-        at.used = {};
+        at.clock = {.writer = at.id};
         at.last_delta.reset();
         at.collection.reset();
-        at.fold.reset();
     }
 
     void save(twinned_replica& at) {
@@ -310,91 +348,120 @@ private:
         }
     }
 
-    void confirm(const twinned_replica& at, std::optional<stability_barrier>& barrier) {
-        if (!barrier || barrier->is_answered) {
+    void confirm(twinned_replica& at) {
+        if (std::exchange(at.collection->is_answered, true)) {
             return;
         }
-        barrier->is_answered = true;
         for (twinned_replica& each : replicas) {
             if (&each != &at) {
-                catch_up(each, barrier->had);
-                barrier->answers.insert(each.seen.begin(), each.seen.end());
+                catch_up(each, at.collection->had);
+                at.collection->answers.insert(each.seen.begin(), each.seen.end());
             }
         }
     }
 
-    void collect(twinned_replica& at, bool retires) {
+    /// If a removed object has not changed, a node passes the object itself as the earlier state.
+    [[nodiscard]] const any_state& as_earlier(const twinned_replica& at, const any_state& saved) const {
+        return is_removed(at.state) && at.state == saved ? at.state : saved;
+    }
+
+    void collect(twinned_replica& at) {
         if (gc.collect == nullptr) {
             return;
         }
         save(at);
-        confirm(at, at.collection);
-        const stability_barrier passed = *std::exchange(at.collection, std::nullopt);
+        confirm(at);
+        const stability_barrier& passed = *at.collection;
         for (twinned_replica& each : replicas) {
             catch_up(each, passed.answers);
         }
         at.settled.insert(passed.had.begin(), passed.had.end());
         at.settled.insert(passed.answers.begin(), passed.answers.end());
-        // If a removed object has not changed, a node passes the object itself as the stable state.
-        const any_state& stable = is_removed(at.state) && at.state == passed.saved ? at.state : passed.saved;
-        const any_state before = at.state;
-        gc.collect(at.state, stable, at.id);
-        report(change_kind::collect, at, before, passed.saved);
-        if (retires && gc.retire != nullptr) {
-            write(at, change_kind::retire,
-                  [&](any_state& delta) { gc.retire(at.state, at.id, stable, delta); });
-        }
-        forget_or_repack(at);
+        write(at, change_kind::collect,
+              [&](any_state& delta) { gc.collect(at.state, as_earlier(at, passed.saved), at.id, delta); });
+        at.collection.reset();
+        repack(at);
     }
 
-    void forget_or_repack(twinned_replica& at) {
-        const any_state before = std::exchange(at.state, of.bottom());
-        if (!before.is_bottom()) {
-            // Both must work: an object that stays in use, and one that is packed.
-            at.state = deltas.size() % 2 == 0 ? before : repacked(before);
-        } else if (gc.start != nullptr) {
-            at.used.raise(gc.start(before));
-            gc.start_above(at.state, at.used);
-        }
-        report(change_kind::forget, at, before, before);
-    }
-
-    void prepare_fold(twinned_replica& at, random_source& random) {
-        if (gc.prepare_fold == nullptr) {
+    void forget(twinned_replica& at) {
+        if (gc.forget == nullptr) {
             return;
         }
-        for (std::uint64_t left = 2 + random.below(2); left > 0; --left) {
+        const any_state earlier = at.collection ? at.collection->saved : sent(at.state);
+        dot_vector joined = ended_;
+        for (const std::size_t index : delta_set(at.seen)) {
+            joined.advance(origins_[index].writer, origins_[index].last_dot);
+            for (std::size_t each = origins_[index].previous; !at.seen.contains(each);
+                 each = origins_[each].previous) {
+                deliver(at, each);
+            }
+        }
+        raise_watermark(at, joined, at.seen);
+        time_min_ += time_step;
+        const any_state before = at.state;
+        gc.forget(at.state, as_earlier(at, earlier), at.watermark);
+        report(change_kind::forget, at, before, earlier);
+        repack(at);
+    }
+
+    void repack(twinned_replica& at) {
+        const any_state before = at.state;
+        // All must work: an object that is freed, one that is packed, and one that stays in use.
+        if (before.is_bottom() || deltas.size() % 2 != 0) {
+            at.state = sent(before);
+        }
+        report(change_kind::repack, at, before, before);
+    }
+
+    void tidy(twinned_replica& at) {
+        if (gc.tidy != nullptr) {
+            write(at, change_kind::tidy, [&](any_state& delta) { gc.tidy(at.state, at.id, delta); });
+        }
+    }
+
+    void restart_and_close(twinned_replica& at, random_source& random) {
+        for (std::uint64_t left = 1 + random.below(3); left > 0; --left) {
             mutate(at, random);
             restart(at);
         }
-        if (random.one_in(2)) {
-            mutate(at, random);
-        }
-        // The others can then remove all former shares, but not the new one.
-        if (random.one_in(2)) {
-            for (twinned_replica& each : replicas) {
-                catch_up(each, at.seen);
-            }
-        }
-        if (write(at, change_kind::prepare,
-                  [&](any_state& delta) { gc.prepare_fold(at.state, at.id, delta); })) {
-            at.fold = stability_barrier{of.bottom(), at.seen};
-        }
+        close(at);
     }
 
-    void complete_fold(twinned_replica& at) {
-        if (at.fold) {
-            confirm(at, at.fold);
-            catch_up(at, at.fold->answers);
-            at.fold.reset();
-            write(at, change_kind::complete,
-                  [&](any_state& delta) { gc.complete_fold(at.state, at.id, delta); });
+    void close(const twinned_replica& at) {
+        for (twinned_replica& each : replicas) {
+            for (const twinned_replica& other : replicas) {
+                catch_up(each, other.seen);
+            }
+            if (each.id != replica_number(each.number)) {
+                ended_.advance({each.id.node, each.id.incarnation - incarnation_step}, dot_vector::closed);
+            }
+        }
+        folder_ = at.id;
+    }
+
+    [[nodiscard]] twinned_replica* find_folder() {
+        const auto found = std::ranges::find(replicas, folder_, &twinned_replica::id);
+        return found != replicas.end() ? &*found : nullptr;
+    }
+
+    void fold() {
+        constexpr int folds_max = 100;
+        twinned_replica& at = *find_folder();
+        const auto fold_once = [&](any_state& delta) {
+            gc.fold(at.state, at.id, ended_, delta);
+        };
+        for (int count = 0; gc.fold != nullptr && write(at, change_kind::fold, fold_once); ++count) {
+            expect(count < folds_max, "fold() returns bottom once nothing is left to fold",
+                   {{"state", at.state}});
         }
     }
 
     change_check check_;
-    /// For each delta, the position of its writer's previous one; its own position if there is none.
-    std::vector<std::size_t> previous_;
+    /// For each delta.
+    std::vector<delta_origin> origins_;
+    /// The closed incarnations, whose writes all replicas have, and the replica that has closed last.
+    dot_vector ended_;
+    replica_id folder_;
     /// Rises with each saved state, so that later writes have later timestamps than the removals in that state.
     std::uint64_t time_min_ = 0;
 };
@@ -410,7 +477,6 @@ void expect_delta(const state_change& made, const char* name) {
 /// Checks a write that readers must not see, neither here nor together with the writes that are on their way. Returns
 /// the join of all other deltas.
 any_state expect_invisible(const gc_cluster& all, const state_change& made, const char* name) {
-    expect_delta(made, name);
     const std::string what = fmt::format("the delta of {} changes nothing that readers see", name);
     expect(all.look_same(made.before, made.at.state), what,
            {{"before", made.before}, {"after", made.at.state}});
@@ -425,10 +491,55 @@ any_state expect_invisible(const gc_cluster& all, const state_change& made, cons
 }
 
 void check_collection(const gc_cluster& all, const state_change& made) {
-    if (made.what == change_kind::collect) {
-        expect(all.are_alike(made.before, made.at.state),
-               "collect() changes neither the data that readers see, nor is_removed() or write_content()",
-               {{"before", made.before}, {"stable", made.operand}, {"after", made.at.state}});
+    if (made.what != change_kind::collect) {
+        return;
+    }
+    expect(all.are_alike(made.before, made.at.state),
+           "collect() changes neither the data that readers see, nor is_removed() or write_content()",
+           {{"before", made.before}, {"stable", made.at.collection->saved}, {"after", made.at.state}});
+    if (!made.operand.is_bottom()) {
+        expect(made.operand.leq(made.at.state), "the state contains the delta that collect() returns",
+               {{"delta", made.operand}, {"after", made.at.state}});
+        expect_invisible(all, made, "collect()");
+    }
+}
+
+/// Checks that `to` would look like its twin after a transfer from `from`.
+void expect_transfer(const gc_cluster& all, const twinned_replica& from, const twinned_replica& to,
+                     bool is_whole, std::string_view what) {
+    delta_set both = to.seen;
+    both.insert(from.seen.begin(), from.seen.end());
+    if (!all.has_gap(both)) {
+        const any_state after = to.state | all.transferred(from, to, is_whole);
+        const any_state twin = to.twin | from.twin;
+        expect(all.are_alike(after, twin), what,
+               {{"receiver", to.state}, {"sender", from.state}, {"after", after}, {"twin", twin}});
+    }
+}
+
+void check_watermark(const gc_cluster& all, const state_change& made) {
+    if (made.what != change_kind::forget) {
+        return;
+    }
+    const twinned_replica& at = made.at;
+    expect(all.are_alike(made.before, at.state),
+           "forget() changes neither the data that readers see, nor is_removed() or write_content()",
+           {{"before", made.before}, {"earlier", made.operand}, {"after", at.state}});
+    any_state unmarked = made.before;
+    all.gc.forget(unmarked, made.before, {});
+    expect(unmarked == made.before, "forget() drops nothing outside the watermark, which is empty here",
+           {{"before", made.before}, {"after", unmarked}});
+    for (const twinned_replica& peer : all.replicas) {
+        const any_state removals = all.forgotten(at, &peer.state);
+        expect(all.are_alike(removals, all.of.bottom()), "forgotten() returns only removals",
+               {{"delta", removals}});
+        expect_transfer(
+            all, at, peer, false,
+            "with forgotten(watermark, other), a replica gets exactly the removals that it has missed");
+        expect_transfer(all, at, peer, true,
+                        "with forgotten(watermark), a replica gets exactly the removals that it has missed");
+        expect_transfer(all, peer, at, false,
+                        "with forgotten(watermark, other), an old state brings nothing back");
     }
 }
 
@@ -440,46 +551,44 @@ void check_twin(const gc_cluster& all, const state_change& made) {
         const char* const advice =
             made.what != change_kind::mutate
                 ? ""
-                : ". A write must get a number above start(), which collect() raises, and "
-                  "a timestamp from random.time()";
+                : ". A write must get its number from the dot_clock, and its timestamp from random.time()";
         expect(false,
-               fmt::format("replica {} looks like its twin, which never collects{}", at.number, advice),
+               fmt::format("replica {} looks like its twin, which never drops anything{}", at.number, advice),
                {{"before", made.before}, {"after", at.state}, {"twin", at.twin}});
     }
-    if (made.what != change_kind::forget) {
+    if (made.what != change_kind::repack) {
         return;
     }
     // A history rarely delivers the one delta that a wrong collection is vulnerable to. So all of them are tried.
-    const auto try_late = [&](const any_state& late, const any_state& for_twin, delta_set both) {
-        both.insert(at.seen.begin(), at.seen.end());
-        expect(
-            all.has_gap(both) || all.are_alike(at.state | late, at.twin | for_twin),
-            "after a collection, a late delta or state has the same effect as on a twin that never collects",
-            {{"collected", at.state}, {"twin", at.twin}, {"late", late}});
-    };
+    constexpr std::string_view what = "after collect() or forget(), a late delta or state has the same "
+                                      "effect as on a twin that drops nothing";
     for (std::size_t index = 0; index < all.deltas.size(); ++index) {
         if (!at.settled.contains(index)) {
-            try_late(all.deltas[index], all.deltas[index], {index});
+            const any_state& late = all.deltas[index];
+            delta_set both = at.seen;
+            both.insert(index);
+            expect(all.has_gap(both) || all.are_alike(at.state | late, at.twin | late), what,
+                   {{"collected", at.state}, {"twin", at.twin}, {"late", late}});
         }
     }
     for (const twinned_replica& peer : all.replicas) {
-        try_late(peer.state, peer.twin, peer.seen);
+        expect_transfer(all, peer, at, false, what);
     }
 }
 
 void check_has_garbage(const gc_cluster& all, const state_change& made) {
-    // A node retires removed objects without asking.
-    if (made.what == change_kind::collect ||
-        (made.what == change_kind::retire && !all.is_removed(made.before))) {
+    if (made.what == change_kind::collect || made.what == change_kind::forget ||
+        made.what == change_kind::tidy) {
         expect(all.gc.has_garbage(made.before) || made.before == made.at.state,
-               "has_garbage() is true if collect() or retire() drops anything",
+               "has_garbage() is true if collect(), forget() or tidy() drops anything",
                {{"before", made.before}, {"after", made.at.state}});
     }
 }
 
-void check_retire(const gc_cluster& all, const state_change& made) {
-    if (made.what == change_kind::retire) {
-        expect_invisible(all, made, "retire()");
+void check_tidy(const gc_cluster& all, const state_change& made) {
+    if (made.what == change_kind::tidy) {
+        expect_delta(made, "tidy()");
+        expect_invisible(all, made, "tidy()");
     }
 }
 
@@ -495,28 +604,17 @@ void check_remove_all(const gc_cluster& all, const state_change& made) {
     expect(all.is_removed(after) || !after.is_bottom(), "is_removed() is true for bottom", {});
 }
 
-[[nodiscard]] bool is_at_least(const used_numbers& a, const used_numbers& b) noexcept {
-    return a.dots >= b.dots && a.totals >= b.totals;
-}
-
-void check_start(const gc_cluster& all, const state_change& made) {
-    expect(is_at_least(all.gc.start(made.at.state), all.gc.start(made.before)),
-           "no mutator, join or collection lowers start(), and start_above() restores it",
-           {{"before", made.before}, {"after", made.at.state}});
-}
-
 void check_folding(const gc_cluster& all, const state_change& made) {
-    if (made.what != change_kind::prepare && made.what != change_kind::complete) {
+    if (made.what != change_kind::fold) {
         return;
     }
-    const bool completes = made.what == change_kind::complete;
-    const any_state rest = expect_invisible(all, made, completes ? "complete_fold()" : "prepare_fold()");
+    expect_delta(made, "fold()");
+    const any_state rest = expect_invisible(all, made, "fold()");
     for (const twinned_replica& peer : all.replicas) {
-        if (all.gc.remove_all != nullptr && &peer != &made.at) {
-            any_state theirs = peer.state;
-            const any_state removed = rest | all.of.remove_all(theirs, peer.id);
+        if (&peer != &made.at && !made.operand.is_bottom()) {
+            const any_state removed = rest | all.try_removal(peer, peer.state);
             expect(all.look_same(removed, removed | made.operand),
-                   "a step of a fold does not undo a concurrent remove_all()",
+                   "a fold does not undo a concurrent remove_all()",
                    {{"with the removal", removed}, {"delta of the fold", made.operand}});
         }
     }
@@ -524,153 +622,102 @@ void check_folding(const gc_cluster& all, const state_change& made) {
 
 // --- Checks after the history.
 
-void remove_and_collect(gc_cluster& all, random_source& random) {
+void remove_and_drop(gc_cluster& all, random_source& random, cleanup way) {
     const auto any_replica = [&]() -> const twinned_replica& {
         return all.replicas[random.below(all.replicas.size())];
     };
-    all.collect_everything();
+    all.drop_all_garbage(way);
     if (all.gc.remove_all == nullptr) {
         return;
     }
-    // Few histories have a removal that meets a fold, and that leaves nothing but the new share.
-    if (all.gc.prepare_fold != nullptr && random.one_in(2)) {
-        all.then(step::kind::prepare_fold, any_replica(), random.next());
+    // Few histories have a removal that meets a fold, and that leaves nothing but the sum.
+    if (all.gc.fold != nullptr && random.one_in(2)) {
+        all.then(step::kind::close, any_replica(), random.next());
         all.then(step::kind::remove, any_replica());
-        all.finish_pending_steps(random);
-        all.collect_everything();
+        all.finish_pending_steps();
+        all.drop_all_garbage(way);
     }
     all.then(step::kind::remove, any_replica());
-    all.collect_everything();
+    all.drop_all_garbage(way);
+}
+
+/// Returns one of the ways that must drop all garbage of the type.
+[[nodiscard]] cleanup any_cleanup(const gc_cluster& all, random_source& random) {
+    return all.gc.forgets_alone && random.one_in(2) ? cleanup::forget : cleanup::collect;
 }
 
 void finish_collection(gc_cluster& all, random_source& /*random*/) {
-    all.collect_everything();
+    all.drop_all_garbage(cleanup::collect);
+}
+
+void finish_watermark(gc_cluster& all, random_source& random) {
+    // Each replica forgets a removal that the others have missed.
+    for (const twinned_replica& each : all.replicas) {
+        all.then(random.one_in(2) ? step::kind::remove : step::kind::mutate, each, random.next());
+        all.then(step::kind::forget, each);
+    }
+}
+
+void finish_tidy(gc_cluster& all, random_source& random) {
+    remove_and_drop(all, random, any_cleanup(all, random));
 }
 
 void finish_twin(gc_cluster& all, random_source& random) {
-    remove_and_collect(all, random);
+    remove_and_drop(all, random, any_cleanup(all, random));
     for (const twinned_replica& each : all.replicas) {
         all.then(step::kind::mutate, each, random.next());
     }
 }
 
-void finish_has_garbage(gc_cluster& all, random_source& /*random*/) {
-    all.collect_everything();
+void expect_no_garbage(const gc_cluster& all, std::string_view what) {
     for (const twinned_replica& each : all.replicas) {
-        expect(!all.gc.has_garbage(each.state), "has_garbage() is false if there is nothing left to drop",
-               {{"state", each.state}});
+        expect(!all.gc.has_garbage(each.state), what, {{"state", each.state}});
     }
+}
+
+void expect_bottom(const gc_cluster& all, std::string_view what) {
+    for (const twinned_replica& each : all.replicas) {
+        expect(each.state.is_bottom(), what, {{"state", each.state}});
+    }
+}
+
+void finish_has_garbage(gc_cluster& all, random_source& /*random*/) {
+    all.drop_all_garbage(cleanup::collect);
+    expect_no_garbage(all, "has_garbage() is false if there is nothing left to drop");
 }
 
 void finish_forgetting(gc_cluster& all, random_source& random) {
-    remove_and_collect(all, random);
-    for (const twinned_replica& each : all.replicas) {
-        expect(each.state.is_bottom(), "a removed object is bottom once its removal is collected",
-               {{"state", each.state}});
-    }
+    remove_and_drop(all, random, cleanup::collect);
+    expect_bottom(all, "a removed object is bottom once its removal is collected");
 }
 
-void finish_has_writes_of(gc_cluster& all, random_source& random) {
-    const auto expect_writer = [&](any_state state, const replica_id& writer) {
-        const std::string call = fmt::format("has_writes_of() is true for node {}", writer.node);
-        expect(all.gc.has_writes_of(state, writer), call + ", which has live data", {{"state", state}});
-        if (all.gc.remove_all != nullptr) {
-            (void)all.of.remove_all(state, replica_number(all.replicas.size()));
-            expect(all.gc.has_writes_of(state, writer), call + ", whose data was removed",
-                   {{"state", state}});
-        }
-    };
-    for (const twinned_replica& each : all.replicas) {
-        for (const replica_id& writer : all.writers) {
-            if (all.gc.keep_only != nullptr && !all.is_removed(all.only(each.state, {&writer, 1}))) {
-                expect_writer(each.state, writer);
-            }
-        }
-        // Records of removals need not name their writers, so they may count for any replica.
-        expect(all.gc.has_garbage(each.state) ||
-                   !all.gc.has_writes_of(each.state, replica_number(all.replicas.size())),
-               "has_writes_of() is false for a replica that has never written", {{"state", each.state}});
-    }
-    any_state first = all.of.bottom();
-    (void)all.of.mutate(first, all.writers.front(), random);
-    if (!all.look_same(first, all.of.bottom())) {
-        expect_writer(first, all.writers.front());
+void finish_forgets_alone(gc_cluster& all, random_source& random) {
+    all.drop_all_garbage(cleanup::forget);
+    expect_no_garbage(all, "forget() and tidy() drop all garbage of a type that declares forgets_alone");
+    if (all.gc.remove_all != nullptr) {
+        remove_and_drop(all, random, cleanup::forget);
+        expect_bottom(all, "a removed object is bottom once its removal is forgotten");
     }
 }
 
 void finish_concurrent_writes(gc_cluster& all, random_source& random) {
     for (const twinned_replica& writer : all.replicas) {
         const twinned_replica& remover = all.replicas[(writer.number + 1) % all.replicas.size()];
-        const any_state common = writer.state | remover.state;
-        any_state removed = remover.state | writer.state;
-        const any_state removal = all.of.remove_all(removed, remover.id);
+        const any_state common = writer.twin | remover.twin;
+        const any_state removal = all.try_removal(remover, common);
         any_state written = common;
         random_source later = all.later(random);
+        dot_clock clock = writer.clock;
+        const dot_clock::scope writing(clock);
         const any_state delta = all.of.mutate(written, writer.id, later);
-        // The mutator may have removed data, or done nothing.
+        // The mutator may have removed data, or changed nothing visible. A whole state as a delta does not tell.
         const bool has_added = !all.is_removed(delta) && !all.is_removed(written) &&
-                               !written.leq(common | all.only(written, {}));
+                               !all.look_same(written, common) &&
+                               (all.is_removed(common) || !common.leq(delta));
         expect(&remover == &writer || !has_added || !all.is_removed(written | removal),
                "a write survives a remove_all() that has not seen it",
                {{"common state", common}, {"write", delta}, {"removal", removal}});
     }
-}
-
-void finish_start(gc_cluster& all, random_source& random) {
-    for (const twinned_replica& each : all.replicas) {
-        const used_numbers before = all.gc.start(each.state);
-        const used_numbers wanted{before.dots + 1 + random.below(9), before.totals + 1 + random.below(9)};
-        any_state raised = each.state;
-        all.gc.start_above(raised, wanted);
-        all.gc.start_above(raised, {});
-        const used_numbers found = all.gc.start(raised);
-        // A type ignores the numbers that it does not use.
-        expect(is_at_least(found, {found.dots + before.dots == 0 ? 0 : wanted.dots,
-                                   found.totals + before.totals == 0 ? 0 : wanted.totals}),
-               "start() returns the highest bounds that start_above() has set", {{"state", raised}});
-        expect(raised == each.state && raised.encode() == each.state.encode() &&
-                   raised.is_bottom() == each.state.is_bottom() && raised.leq(each.state),
-               "the bounds of start() are neither compared nor encoded",
-               {{"before start_above()", each.state}, {"after", raised}});
-    }
-    remove_and_collect(all, random);
-}
-
-void expect_split(const gc_cluster& all, const any_state& whole, random_source& random) {
-    std::vector<replica_id> some;
-    std::vector<replica_id> others;
-    for (const replica_id& each : all.writers) {
-        (random.one_in(2) ? some : others).push_back(each);
-    }
-    const any_state part = all.only(whole, some);
-    const auto expect_of_part = [&](bool holds, const char* what) {
-        expect(holds, what, {{"state", whole}, {"keep_only(some writers)", part}});
-    };
-    expect_of_part((whole | part) == whole,
-                   "keep_only() drops data as if it had never arrived, without removing it");
-    expect_of_part(all.is_removed(all.only(part, others)),
-                   "keep_only() drops all live data of the other writers");
-    expect_of_part(all.are_alike(part | all.only(whole, others), whole),
-                   "keep_only() keeps all live data of the writers");
-    expect(all.only(whole, all.writers) == whole, "keep_only(all writers) changes nothing",
-           {{"state", whole}});
-
-    any_state removed = whole;
-    (void)all.of.remove_all(removed, all.writers.back());
-    const any_state removals = all.only(removed, some);
-    expect(all.is_removed(whole | removals), "keep_only() keeps all removals",
-           {{"state", whole}, {"after remove_all()", removed}, {"keep_only(some writers)", removals}});
-}
-
-void finish_keep_only(gc_cluster& all, random_source& random) {
-    for (const twinned_replica& each : all.replicas) {
-        expect_split(all, each.state, random);
-    }
-    const replica_id writer = all.writers[random.below(all.writers.size())];
-    any_state first = all.of.bottom();
-    (void)all.of.mutate(first, writer, random);
-    expect(all.are_alike(all.only(first, {&writer, 1}), first),
-           "keep_only() keeps the data of a listed writer", {{"state of that writer", first}});
 }
 
 void finish_folding(gc_cluster& all, random_source& random) {
@@ -679,20 +726,16 @@ void finish_folding(gc_cluster& all, random_source& random) {
     constexpr int attempts_per_object = 25;
     for (int object = 0; object < objects_max; ++object) {
         gc_cluster alone(all.of, 1, nullptr);
-        const twinned_replica& only = alone.replicas.front();
-        for (int attempt = 0; attempt < attempts_per_object && !only.fold; ++attempt) {
-            alone.take({step::kind::prepare_fold, 0, 0, random.next()});
-        }
-        if (only.fold) {
-            const any_state prepared = only.state;
-            alone.take({step::kind::complete_fold});
-            return expect(only.state != prepared,
-                          "complete_fold() completes a fold that nothing has disturbed",
-                          {{"prepared", prepared}});
+        for (int attempt = 0; attempt < attempts_per_object; ++attempt) {
+            alone.take({step::kind::close, 0, 0, random.next()});
+            const std::size_t before = alone.deltas.size();
+            alone.take({step::kind::fold});
+            if (alone.deltas.size() > before) {
+                return;
+            }
         }
     }
-    expect(false,
-           "prepare_fold() begins a fold after mutations in many incarnations, if these change a counter",
+    expect(false, "fold() makes a change after mutations in many incarnations, if these change a counter",
            {});
 }
 
@@ -740,8 +783,14 @@ std::vector<step::kind> gc_kinds(const gc_members& gc) {
     if (gc.remove_all != nullptr) {
         kinds.insert(kinds.end(), {remove, remove});
     }
-    if (gc.prepare_fold != nullptr) {
-        kinds.insert(kinds.end(), {prepare_fold, confirm, complete_fold});
+    if (gc.forget != nullptr) {
+        kinds.insert(kinds.end(), {forget, forget, merge});
+    }
+    if (gc.tidy != nullptr) {
+        kinds.push_back(tidy);
+    }
+    if (gc.fold != nullptr) {
+        kinds.insert(kinds.end(), {close, fold});
     }
     return kinds;
 }
@@ -757,7 +806,7 @@ law gc_law(const any_subject& of, const char* name, gc_cluster::change_check che
                 all.take(each);
             }
             random_source random(seed);
-            all.finish_pending_steps(random);
+            all.finish_pending_steps();
             if (finish != nullptr) {
                 finish(all, random);
             }
@@ -791,7 +840,7 @@ std::vector<law> gc_laws(const any_subject& of) {
     if (gc.take_over != nullptr) {
         all.push_back(gc_law(of, "take_over", nullptr, finish_take_over));
     }
-    if (gc.collect == nullptr && gc.prepare_fold == nullptr) {
+    if (gc.collect == nullptr) {
         return all;
     }
     if (gc.looks_same == nullptr && !gc.has_content) {
@@ -800,25 +849,24 @@ std::vector<law> gc_laws(const any_subject& of) {
                         "(diff.hpp) to the type")};
     }
     all.push_back(members_law(std::nullopt));
-    if (gc.collect != nullptr) {
-        all.push_back(gc_law(of, "collection", check_collection, finish_collection));
-        all.push_back(gc_law(of, "twin", check_twin, finish_twin));
-        all.push_back(gc_law(of, "has_garbage", check_has_garbage, finish_has_garbage));
+    all.push_back(gc_law(of, "collection", check_collection, finish_collection));
+    all.push_back(gc_law(of, "twin", check_twin, finish_twin));
+    all.push_back(gc_law(of, "has_garbage", check_has_garbage, finish_has_garbage));
+    if (gc.forget != nullptr) {
+        all.push_back(gc_law(of, "watermark", check_watermark, finish_watermark));
     }
-    if (gc.has_writes_of != nullptr) {
-        all.push_back(gc_law(of, "has_writes_of", nullptr, finish_has_writes_of));
+    if (gc.forgets_alone) {
+        all.push_back(gc_law(of, "forgets_alone", nullptr, finish_forgets_alone));
     }
-    if (gc.retire != nullptr) {
-        all.push_back(gc_law(of, "retire", check_retire, remove_and_collect));
+    if (gc.tidy != nullptr) {
+        all.push_back(gc_law(of, "tidy", check_tidy, finish_tidy));
     }
     if (gc.remove_all != nullptr) {
         all.push_back(gc_law(of, "remove_all", check_remove_all, nullptr));
         all.push_back(gc_law(of, "concurrent_writes", nullptr, finish_concurrent_writes));
         all.push_back(gc_law(of, "forgetting", nullptr, finish_forgetting));
-        all.push_back(gc_law(of, "start", check_start, finish_start));
-        all.push_back(gc_law(of, "keep_only", nullptr, finish_keep_only));
     }
-    if (gc.prepare_fold != nullptr) {
+    if (gc.fold != nullptr) {
         all.push_back(gc_law(of, "folding", check_folding, finish_folding));
     }
     return all;

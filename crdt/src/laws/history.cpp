@@ -51,15 +51,22 @@ std::string to_string(const history& steps) {
             text += who + " has its saved state joined by all\n";
             break;
         case step::kind::collect:
-            text += fmt::format("{} collects{}, once its saved state is stable\n", who,
-                                each.seed % 2 != 0 ? " and retires" : "");
+            text += who + " collects, once its saved state is stable\n";
             break;
-        case step::kind::prepare_fold:
-            text += fmt::format("{} mutates in several incarnations and prepares a fold, seed {}\n", who,
-                                each.seed);
+        case step::kind::tidy:
+            text += who + " calls tidy()\n";
             break;
-        case step::kind::complete_fold:
-            text += who + " completes its fold, once all have joined the first step\n";
+        case step::kind::forget:
+            text += who + " raises its watermark and forgets\n";
+            break;
+        case step::kind::close:
+            text +=
+                fmt::format("{} mutates in several incarnations and closes them, seed {}\n", who, each.seed);
+            break;
+        case step::kind::fold:
+            text += fmt::format(
+                "  the last replica to close folds, or else replica {} closes and folds, seed {}\n",
+                each.replica, each.seed);
             break;
         }
     }

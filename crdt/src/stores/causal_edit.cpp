@@ -4,8 +4,32 @@
 
 namespace phoenix::crdt::detail {
 
+compact_dot causal_edit::repeat_removal(const dot& removed) {
+    context_.insert(removed);
+    delta_context_.insert(removed);
+    return {context_.find_slot(removed.replica), removed.counter};
+}
+
+void causal_edit::prepare_removal(std::span<const compact_dot> dots) {
+    superseded_.make_room(dots.size());
+    mine.removed.make_room(dots.size());
+    delta.removed.make_room(dots.size());
+    for (const compact_dot each : dots) {
+        static_cast<void>(in_delta(each));
+    }
+}
+
 void causal_edit::tell_many_removed(const dot_list& dots) {
     delta_context_.insert(dots.all(), context_);
+}
+
+bool causal_edit::had_live_dot() const {
+    for (std::size_t index = 0; index < mine.removed.size(); ++index) {
+        if (mine.removed[index].slot() == here_) {
+            return true;
+        }
+    }
+    return store_.has_dot_in(here_);
 }
 
 void causal_edit::finish_broken(dot_source delta_store) {

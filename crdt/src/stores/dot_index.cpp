@@ -10,19 +10,17 @@ namespace phoenix::crdt::detail {
 
 namespace {
 
-/// Visits the dots in `dots`, translated with `to_mine`. Skips a dot if its replica has no slot here.
+/// Visits the dots that both sides of a join have seen, with the slots of the side that changes.
 template <class Visitor>
-void for_each_translated(const causal_context& dots, const slot_map& to_mine, Visitor&& visit) {
-    for (std::size_t slot = 0; slot < dots.slot_count(); ++slot) {
-        const replica_slot mine = to_mine[static_cast<replica_slot>(slot)];
-        if (mine == no_slot) {
-            continue;
-        }
-        for (const interval& part : dots.known(static_cast<replica_slot>(slot))) {
+void for_each_common_dot(const join_scope& scope, Visitor&& visit) {
+    for (std::size_t index = 0; index < scope.theirs().slot_count(); ++index) {
+        const auto theirs = static_cast<replica_slot>(index);
+        const replica_slot mine = scope.to_mine()[theirs];
+        scope.theirs().known(theirs).for_each_common(scope.mine().known(mine), [&](const interval& part) {
             for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
                 visit(compact_dot(mine, counter));
             }
-        }
+        });
     }
 }
 
@@ -227,10 +225,36 @@ causal_context dot_index::to_context(const causal_context& named) const {
     return made;
 }
 
-void dot_index::count_by_slot(std::span<std::size_t> counts) const noexcept {
+std::size_t dot_index::count() const noexcept {
+    std::size_t all = 0;
     for (std::uint32_t each = 0; each < chapters_.size(); ++each) {
         if (const chapter& in = chapters_[each]; in.pages_used > 0) {
-            counts[dot_at(in, 0).slot()] += std::accumulate(in.used.begin(), in.used.end(), std::size_t{0});
+            all = std::accumulate(in.used.begin(), in.used.end(), all);
+        }
+    }
+    return all;
+}
+
+bool dot_index::has_dot_in(replica_slot slot) const noexcept {
+    // Backwards, because a writer that asks has probably written lately.
+    for (auto each = static_cast<std::uint32_t>(chapters_.size()); each-- > 0;) {
+        if (const chapter& in = chapters_[each]; in.pages_used > 0 && dot_at(in, 0).slot() == slot) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void dot_index::lower_by_slot(std::span<std::uint64_t> lowest) const noexcept {
+    for (std::uint32_t each = 0; each < chapters_.size(); ++each) {
+        const chapter& in = chapters_[each];
+        if (in.pages_used == 0) {
+            continue;
+        }
+        std::uint64_t& found = lowest[dot_at(in, 0).slot()];
+        for (std::size_t place = 0; place < chapter_size && dot_at(in, place).counter() < found; ++place) {
+            for_each_in_page(in, place,
+                             [&](compact_dot d, std::uint32_t) { found = std::min(found, d.counter()); });
         }
     }
 }
@@ -282,13 +306,30 @@ void dot_index::apply(const dot_changes& changes, dot_changes::mark mark, std::u
     }
 }
 
-index_list dot_index::find_all(const causal_context& dots, const slot_map& to_mine,
-                               const join_scope* scope) const {
+index_list dot_index::find_all(const causal_context& dots, const slot_map& to_mine) const {
     index_list found;
-    for_each_translated(dots, to_mine, [&](compact_dot each) {
-        const std::uint32_t index = scope == nullptr || scope->we_saw(each) ? find(each) : no_position;
-        if (index != no_position) {
-            found.push_back(index);
+    for (std::size_t index = 0; index < dots.slot_count(); ++index) {
+        const auto slot = static_cast<replica_slot>(index);
+        if (to_mine[slot] == no_slot) {
+            continue;
+        }
+        for (const interval& part : dots.known(slot)) {
+            for (std::uint64_t counter = part.first; counter <= part.last; ++counter) {
+                if (const std::uint32_t position = find({to_mine[slot], counter}); position != no_position) {
+                    found.push_back(position);
+                }
+            }
+        }
+    }
+    sort_indices(found);
+    return found;
+}
+
+index_list dot_index::find_all(const join_scope& scope) const {
+    index_list found;
+    for_each_common_dot(scope, [&](compact_dot each) {
+        if (const std::uint32_t position = find(each); position != no_position) {
+            found.push_back(position);
         }
     });
     if (found.size() > 1) {
@@ -298,11 +339,7 @@ index_list dot_index::find_all(const causal_context& dots, const slot_map& to_mi
 }
 
 void dot_index::prefetch_common(const join_scope& scope) const noexcept {
-    for_each_translated(scope.theirs(), scope.to_mine(), [&](compact_dot each) {
-        if (scope.we_saw(each)) {
-            prefetch(each);
-        }
-    });
+    for_each_common_dot(scope, [this](compact_dot each) { prefetch(each); });
 }
 
 } // namespace phoenix::crdt::detail

@@ -12,6 +12,12 @@ std::uint64_t dot_intervals::sum() const noexcept {
     return all;
 }
 
+std::uint64_t dot_intervals::sum_common(const dot_intervals& other) const noexcept {
+    std::uint64_t all = 0;
+    for_each_common(other, [&](const interval& each) { all += each.size(); });
+    return all;
+}
+
 dot_intervals::storage::const_iterator dot_intervals::upper_bound(std::uint64_t counter) const noexcept {
     if (parts_.empty() || parts_.back().first <= counter) {
         return parts_.end();
@@ -24,12 +30,10 @@ dot_intervals::storage::const_iterator dot_intervals::upper_bound(std::uint64_t 
     return from + (from->first <= counter ? 1 : 0);
 }
 
-void dot_intervals::insert(interval added) {
+void dot_intervals::insert_anywhere(interval added) {
     interval* const only = parts_.only();
     if (only != nullptr && added.first <= only->last + 1 && only->first <= added.last + 1) {
         *only = {std::min(only->first, added.first), std::max(only->last, added.last)};
-    } else if (parts_.empty()) {
-        parts_.grow() = added;
     } else {
         insert_among_many(added);
     }
@@ -133,13 +137,32 @@ bool dot_intervals::any_meet(const dot_intervals& other) const noexcept {
     });
 }
 
+bool dot_intervals::includes(const interval& all) const noexcept {
+    const auto after = upper_bound(all.first);
+    return after != parts_.begin() && all.last <= (after - 1)->last;
+}
+
 bool dot_intervals::includes(const dot_intervals& other) const noexcept {
-    for (const interval& each : other.parts_) {
-        const auto after = upper_bound(each.first);
-        if (after == parts_.begin() || (after - 1)->last < each.last) {
-            return false;
-        }
+    return std::ranges::all_of(other.parts_, [this](const interval& each) { return includes(each); });
+}
+
+bool dot_intervals::drop_front(const dot_intervals& earlier, std::uint64_t last) noexcept {
+    const auto kept = std::find_if(parts_.begin(), parts_.end(), [&](const interval& each) {
+        return each.last > last || !earlier.includes(each);
+    });
+    if (kept == parts_.begin()) {
+        return false;
     }
+    if (parts_.end() - kept > 1) {
+        parts_.erase(parts_.begin(), kept);
+        return true;
+    }
+    // The fast paths need a single interval to be inline.
+    storage rest;
+    if (kept != parts_.end()) {
+        rest.grow() = *kept;
+    }
+    parts_ = std::move(rest);
     return true;
 }
 
@@ -171,19 +194,7 @@ dot_intervals dot_intervals::without(const dot_intervals& other) const {
 
 dot_intervals dot_intervals::common_with(const dot_intervals& other) const {
     dot_intervals common;
-    auto mine = parts_.begin();
-    auto theirs = other.parts_.begin();
-    while (mine != parts_.end() && theirs != other.parts_.end()) {
-        const interval both{std::max(mine->first, theirs->first), std::min(mine->last, theirs->last)};
-        if (both.first <= both.last) {
-            common.parts_.push_back(both);
-        }
-        if (mine->last < theirs->last) {
-            ++mine;
-        } else {
-            ++theirs;
-        }
-    }
+    for_each_common(other, [&](const interval& each) { common.parts_.push_back(each); });
     return common;
 }
 

@@ -1,6 +1,7 @@
 #include <phoenix/crdt/detail/dot_set.hpp>
 
 #include <algorithm>
+#include <functional>
 
 namespace phoenix::crdt::detail {
 
@@ -104,14 +105,14 @@ bool dot_set::equals(const dot_set& theirs, const slot_map& slots) const noexcep
 void dot_set::write(byte_writer& out, const slot_ranks& ranks) const {
     out.write_varint(size());
     if (!is_list()) [[likely]] {
-        for_each_dot([&](compact_dot each) { write_dot(out, ranks(each)); });
+        for_each_dot([&](compact_dot each) { ranks.write_dot(out, each); });
         return;
     }
     list ranked;
-    for_each_dot([&](compact_dot each) { ranked.push_back(ranks(each)); });
-    std::ranges::sort(ranked);
+    for_each_dot([&](compact_dot each) { ranked.push_back(each); });
+    std::ranges::sort(ranked, {}, std::cref(ranks));
     for (const compact_dot each : ranked) {
-        write_dot(out, each);
+        ranks.write_dot(out, each);
     }
 }
 

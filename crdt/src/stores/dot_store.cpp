@@ -20,8 +20,7 @@ join_scope::join_scope(causal_context& mine, const causal_context& theirs)
         const auto from = static_cast<replica_slot>(slot);
         const dot_intervals& known = theirs.known(from);
         if (!known.empty()) {
-            their_count_ += known.count();
-            overlap_ = overlap_ || mine.known(to_mine_[from]).meets(known);
+            common_count_ += mine.known(to_mine_[from]).count_common(known);
             mine.make_room(to_mine_[from], known);
         }
     }
@@ -42,11 +41,16 @@ void join_scope::finish_broken(const dot_changes& changes) const {
 }
 
 slot_ranks::slot_ranks(const causal_context& context, const causal_context& part)
-    : ranks_(context.slot_count()) {
+    : written_(part), named_(context), ranks_(context.slot_count()) {
     std::uint16_t rank = 0;
     for (const replica_slot slot : part.sorted_slots()) {
         ranks_[context.find_slot(part.replica(slot))] = rank++;
     }
+}
+
+std::uint64_t slot_ranks::shortened(compact_dot d) const noexcept {
+    return written_counter(d.counter(), &written_ == &named_ ? named_.known(d.slot()).max()
+                                                             : written_.max(named_.replica(d.slot())));
 }
 
 void slot_ranks::rank_all(const causal_context& context) {

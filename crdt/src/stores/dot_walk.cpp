@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <limits>
-#include <numeric>
 #include <utility>
 
 namespace phoenix::crdt::detail {
@@ -12,13 +11,33 @@ namespace phoenix::crdt::detail {
 namespace {
 
 struct dot_counter final : dot_visitor {
-    explicit dot_counter(std::size_t slots) : counts(slots) {}
+    void operator()(compact_dot /*each*/) override { ++count; }
 
-    void operator()(compact_dot each) override { ++counts[each.slot()]; }
+    void add_all(const dot_index& dots) override { count += dots.count(); }
 
-    void add_all(const dot_index& dots) override { dots.count_by_slot(counts); }
+    std::size_t count = 0;
+};
 
-    std::vector<std::size_t> counts;
+struct slot_search final : dot_visitor {
+    explicit slot_search(replica_slot wanted) noexcept : slot(wanted) {}
+
+    void operator()(compact_dot each) override { is_done = is_done || each.slot() == slot; }
+
+    void add_all(const dot_index& dots) override { is_done = is_done || dots.has_dot_in(slot); }
+
+    replica_slot slot;
+};
+
+struct lowest_search final : dot_visitor {
+    explicit lowest_search(std::size_t slots) : lowest(slots, std::numeric_limits<std::uint64_t>::max()) {}
+
+    void operator()(compact_dot each) override {
+        lowest[each.slot()] = std::min(lowest[each.slot()], each.counter());
+    }
+
+    void add_all(const dot_index& dots) override { dots.lower_by_slot(lowest); }
+
+    std::vector<std::uint64_t> lowest;
 };
 
 /// Gathers all dots. Their slots refer to the context `named`.
@@ -87,15 +106,22 @@ causal_context dot_source::dots(const causal_context& context) const {
     return std::move(all.found);
 }
 
-std::vector<std::size_t> dot_source::count_by_slot(const causal_context& context) const {
-    dot_counter counter(context.slot_count());
-    visit(counter);
-    return std::move(counter.counts);
+bool dot_source::has_dot_in(replica_slot slot) const {
+    slot_search search(slot);
+    visit(search);
+    return search.is_done;
 }
 
-std::size_t dot_source::count(const causal_context& context) const {
-    const std::vector<std::size_t> counts = count_by_slot(context);
-    return std::accumulate(counts.begin(), counts.end(), std::size_t{0});
+std::vector<std::uint64_t> dot_source::lowest_by_slot(const causal_context& context) const {
+    lowest_search search(context.slot_count());
+    visit(search);
+    return std::move(search.lowest);
+}
+
+std::size_t dot_source::count() const {
+    dot_counter counter;
+    visit(counter);
+    return counter.count;
 }
 
 bool dot_walk::has_large_table(const dot_source& store) {

@@ -7,6 +7,10 @@ namespace phoenix::crdt::detail {
 // causal_context::write() and dot_fun::write() define the format.
 
 bool plain_dots::read(byte_reader& in, std::uint64_t fields) {
+    return read_context(in) && (fields == 0 || in.read_varint() == fields) && read_only_dot(in);
+}
+
+bool plain_dots::read_context(byte_reader& in) {
     if (in.read_varint() != 1) {
         return false;
     }
@@ -19,11 +23,12 @@ bool plain_dots::read(byte_reader& in, std::uint64_t fields) {
     const std::uint64_t further = in.read_varint();
     first = gap + 1;
     last = first + further;
-    if ((gap | further | last) > max_counter || (fields != 0 && in.read_varint() != fields)) {
-        return false;
-    }
+    return (gap | further | last) <= max_counter;
+}
+
+bool plain_dots::read_only_dot(byte_reader& in) const {
     const bool has_one_value = in.read_varint() == 1;
-    return has_one_value && in.read_varint() == 0 && in.read_varint() == last;
+    return has_one_value && in.read_varint() == 0 && in.read_varint() == written_counter(last, last);
 }
 
 void plain_dots::write(byte_writer& out, std::uint64_t fields) const {
@@ -38,7 +43,7 @@ void plain_dots::write(byte_writer& out, std::uint64_t fields) const {
     }
     out.write_varint(1);
     out.write_varint(0);
-    out.write_varint(last);
+    out.write_varint(written_counter(last, last));
 }
 
 } // namespace phoenix::crdt::detail

@@ -23,17 +23,16 @@ class Causal:
 
     def __init__(self, reader):
         self.reader = reader
-        self.replicas = []
+        self.replicas, self.highest = [], []
         for _ in reader.each():
             self.replicas.append(reader.pair())
-            for _ in reader.each():
-                reader.pair()  # Only a join needs the intervals.
+            self.highest.append(sum(sum(reader.pair()) + 2 for _ in reader.each()) - 1)
         self.entries = []
 
     def dot(self):
         rank, counter = self.reader.pair()
         self.reader.require(rank < len(self.replicas), "a replica of the context")
-        return self.replicas[rank], counter
+        return self.replicas[rank], counter or self.highest[rank]
 
     def dot_fun(self, path, read=lambda reader: None):
         """Returns the values by their dots. Without `read`, reads a dot set."""
@@ -75,10 +74,12 @@ class Content:
         for replica, counter in sorted(entry.dot for entry in entries):
             live.setdefault(replica, []).append(counter)
         self.ranks = {replica: varint(rank) for rank, replica in enumerate(live)}
+        self.shortened = {(replica, counters[-1]) for replica, counters in live.items() if counters[-1] >= 128}
         self.context = counted([b"".join(map(varint, replica)) + intervals(live[replica]) for replica in live])
 
     def dot_fun(self, entries):
-        return counted([self.ranks[replica] + varint(counter) + data for _, (replica, counter), data in entries])
+        return counted([self.ranks[dot[0]] + varint(0 if dot in self.shortened else dot[1]) + data
+                        for _, dot, data in entries])
 
     def dot_map(self, entries, write_store):
         """The entries are sorted. write_store() gets those of each key, without that key in their paths."""
@@ -87,7 +88,7 @@ class Content:
 
 
 def is_sliced(entries):
-    """True if the content of a store without counters is hashed in slices."""
+    """True if the content of a store is hashed in slices."""
     if len(entries) <= UNSLICED_KEYS_MAX:
         return False
     prefixes = [[entry.path[:depth] for depth in range(len(entry.path))] for entry in entries]

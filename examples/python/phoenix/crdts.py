@@ -11,11 +11,10 @@ docs/reference/wire-clients.md#operations for their operations.
 import copy
 import re
 from collections import namedtuple
-from itertools import groupby
 from types import MappingProxyType
 
-from .causal import UNSLICED_KEYS_MAX, Causal, Content, is_sliced, slices
-from .counters import FLOORS, SHARES, Resettable, read_folding
+from .causal import Causal, Content, is_sliced, slices
+from .counters import read_counter, saturated
 from .values import ENCODING_VERSION, Reader, plain_type, varint
 
 NEVER = 2**64 - 1
@@ -79,13 +78,13 @@ class Crdt:
 
 
 def read_deadline(reader):
-    return max(Causal(reader).dot_fun((), Reader.varint).values(), default=NEVER)
+    """Any deadline outranks all spares, whose kind is 2."""
+    entries = Causal(reader).dot_fun((), lambda entry: (entry.varint() != 2, (entry.varint() - 1) % 2**64))
+    return max(entries.values(), default=(True, NEVER))[1]
 
 
 class CausalCrdt(Crdt):
     """A subclass has `read_store(causal, path)`, which returns None for an absent value, and `write_store`."""
-
-    has_counters = False
 
     def decode(self, reader):
         causal = Causal(reader)
@@ -94,11 +93,7 @@ class CausalCrdt(Crdt):
         if value is None:
             return State(self.empty, deadline_us, [])
         deadline, entries = varint(deadline_us), causal.entries
-        if self.has_counters and len(value) > UNSLICED_KEYS_MAX:
-            present = {self.key.encode(key) for key in value}
-            by_key = groupby(entries, lambda entry: entry.path[0][1])
-            content = [[*(self._content(list(group)) for key, group in by_key if key in present), deadline]]
-        elif not self.has_counters and is_sliced(entries):
+        if is_sliced(entries):
             *pieces, last = slices(entries, lambda some: self._content(some) + deadline if some else b"")
             content = [*pieces, [deadline], last]
         else:
@@ -110,29 +105,18 @@ class CausalCrdt(Crdt):
         return content.context + self.write_store(content, sorted(entries))
 
 
-class Counter(Crdt):
+class Counter(CausalCrdt):
     """The value is an int."""
 
     name, version, empty = "counter", 2, 0
-    operations = {"increment": [b"\0", plain_type(int)], "decrement": [b"\1", plain_type(int)]}
-    has_counters = True
-
-    def decode(self, reader):
-        value, content = read_folding(reader)
-        deadline_us = read_deadline(reader)
-        return State(value, deadline_us, [content + varint(deadline_us)] if content else [])
-
-    # Inside a map, a counter has another encoding.
+    operations = {"increment": [b"\0", plain_type(int)], "decrement": [b"\1", plain_type(int)], "reset": [b"\2"]}
 
     def read_store(self, causal, path):
-        first = len(causal.entries)
-        counter = Resettable(causal, path)
-        garbage = counter.garbage()
-        causal.entries[first:] = [entry for entry in causal.entries[first:] if entry.dot not in garbage]
-        return counter.value()
+        count = read_counter(causal, path)
+        return None if count is None else saturated(count)
 
     def write_store(self, content, entries):
-        return b"".join(content.dot_fun([entry for entry in entries if entry.path == (part,)]) for part in (SHARES, FLOORS))
+        return content.dot_fun(entries)
 
 
 class Set(CausalCrdt):
@@ -184,7 +168,6 @@ class Map(CausalCrdt):
             change = {"put": [b"\0", self.key, *self.mapped.operations["set"]]}
         self.name = f"map<{self.key.name},{mapped_name}>"
         self.operations = change | {"remove": [b"\1", self.key], "clear": [b"\2"]}
-        self.has_counters = self.mapped.has_counters
 
     def read_store(self, causal, path):
         stores = causal.dot_map(path, self.key.read, lambda inner: self.mapped.read_store(causal, inner))

@@ -74,7 +74,7 @@ net::task<result<agent_description>> describe_agent(handle_list fields, call_opt
     agent_description found;
     std::set<node_id> replicas;
     for (const auto& [slot, floor] : fields) {
-        found.version.join(slot->backend().times().to_vector());
+        found.version.join(slot->backend().times());
         if (slot->is_shared() || !has_shared_fields) {
             const std::vector<node_id> nodes = slot->backend().replicas();
             replicas.insert(nodes.begin(), nodes.end());

@@ -46,7 +46,6 @@ constexpr replication_error_row replication_errors[] = {
     {errc::unavailable, error_kind::try_later, "the group is unavailable"},
     {errc::invalid_request, error_kind::bad_request, "invalid request"},
     {errc::compacted, error_kind::conflict, "the entries are no longer in the log"},
-    {errc::reloading, error_kind::try_later, "the node is about to load again"},
     {errc::level_not_met, error_kind::outcome_unknown, "the consistency level was not met"},
     {errc::conflict, error_kind::conflict, "conflict with a concurrent change"},
     {errc::schema_mismatch, error_kind::misconfigured, "the schemas differ"},
@@ -61,7 +60,6 @@ constexpr replication_error_row replication_errors[] = {
     {errc::interrupted, error_kind::outcome_unknown, "the operation was interrupted"},
     {errc::memory_full, error_kind::try_later, "the memory limit is reached", std::errc::not_enough_memory},
     {errc::banned, error_kind::stopped, "this node was removed for good"},
-    {errc::members_absent, error_kind::try_later, "absent members pin too much memory"},
     {errc::provisional_time, error_kind::try_later, "the cluster time is provisional"},
     {errc::invalid_token, error_kind::bad_request, "invalid token", std::errc::invalid_argument},
 };

@@ -44,7 +44,7 @@ struct clock_poll {
     std::optional<std::chrono::microseconds> floor = {};
     /// The time that the wall clock has gained by jumps. The machine may have been suspended for that long.
     std::chrono::microseconds gain{0};
-    /// True if expired data has exceeded its bound, so that the node cannot wait for the clocks of absent members.
+    /// True if memory is short. The node must free expired data then, and cannot wait for the clocks of absent members.
     bool is_urgent = false;
 };
 

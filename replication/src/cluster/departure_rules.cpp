@@ -75,7 +75,7 @@ void list_shards(const std::vector<std::size_t>& numbers, const std::string& spa
                              more > 0 ? fmt::format(" and {} more", more) : "", space));
 }
 
-/// Names the data that the removal of `node` for good may lose. Returns an empty string if there is none.
+/// Names the data that the removal of `node` may lose. Returns an empty string if there is none.
 [[nodiscard]] std::string describe_loss(node_id node, const inventories& answers, bool lacks_majority) {
     std::vector<std::string> whole;
     std::vector<std::string> recent;
@@ -126,12 +126,6 @@ result<> judge_copies(const departure_plan& plan, const inventories& answers, bo
     if (loss.empty()) {
         return {};
     }
-    if (plan.kind == departure::for_now) {
-        return {.reason =
-                    fmt::format("requests may fail until node {} returns or its loss is accepted, since only "
-                                "absent nodes may have {}",
-                                plan.node, loss)};
-    }
     if (plan.kind == departure::with_loss) {
         return {.reason = fmt::format(
                     "unless another absent node returns with a copy, the removal of node {} loses {}",
@@ -139,10 +133,9 @@ result<> judge_copies(const departure_plan& plan, const inventories& answers, bo
     }
     return result<>::rejected(
         errc::invalid_request,
-        fmt::format(
-            "removing node {} for good may lose {}. Bring the absent nodes back, or accept the loss: repeat "
-            "the removal with departure::with_loss",
-            plan.node, loss));
+        fmt::format("removing node {} may lose {}. Bring the absent nodes back, or accept the loss: repeat "
+                    "the removal with departure::with_loss",
+                    plan.node, loss));
 }
 
 result<> judge_room(const inventory_query& query, const inventories& answers) {

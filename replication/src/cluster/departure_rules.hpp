@@ -20,7 +20,7 @@ namespace phoenix::replication {
 /// A removal; or a leave, if `node` is the local node.
 struct departure_plan {
     node_id node = 0;
-    departure kind = departure::for_now;
+    departure kind = departure::for_good;
     removal_mode mode = removal_mode::checked;
 };
 
@@ -82,8 +82,8 @@ struct inventory {
 /// By the node that has answered.
 using inventories = std::map<node_id, inventory>;
 
-/// Rejects departure::for_good with errc::invalid_request if it may lose confirmed data. For the other kinds, the
-/// outcome is `ok`, and the reason names the data that depends on the node; it is empty if there is none.
+/// Rejects departure::for_good with errc::invalid_request if it may lose confirmed data. For departure::with_loss,
+/// the outcome is `ok`, and the reason names that data; it is empty if there is none.
 /// `lacks_majority` is true if the answers may lack a confirmed write to an ordinary object.
 [[nodiscard]] result<> judge_copies(const departure_plan& plan, const inventories& answers,
                                     bool lacks_majority = false);

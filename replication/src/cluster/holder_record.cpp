@@ -14,8 +14,8 @@ namespace {
     // A node that has not reported yet may hold any shard. Otherwise, a new replica could start empty while that node
     // has the only copy.
     const auto found = row.holdings.find(keyspace);
-    return !row.is_dismissed && (row.claim == 0 || (found != row.holdings.end() &&
-                                                    std::ranges::binary_search(found->second, shard)));
+    return row.is_member() && (row.claim == 0 || (found != row.holdings.end() &&
+                                                  std::ranges::binary_search(found->second, shard)));
 }
 
 } // namespace
@@ -70,7 +70,9 @@ std::vector<node_id> holder_record::of(std::uint64_t keyspace, std::uint32_t sha
     }
     std::set<node_id> all(members_.configured().begin(), members_.configured().end());
     for (const auto& [node, row] : members_.rows()) {
-        if (!row.is_dismissed) {
+        if (row.is_removed()) {
+            all.erase(node); // a configured member stays one, but can only return empty
+        } else {
             all.insert(node);
         }
     }

@@ -6,8 +6,8 @@
 //   for (const node_id node : holders.of(keyspace, shard)) { ... }
 //
 // With a Raft-managed member list, each node names its shards in its own row. A node stays a holder until it has deleted
-// its copy, or is removed for good. Without that list, a record could be lost together with the copies that it names.
-// So every known node then holds every shard, until it is removed for good. Not thread-safe.
+// its copy, or is removed. Without that list, a record could be lost together with the copies that it names.
+// So every known node then holds every shard, until it is removed. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>

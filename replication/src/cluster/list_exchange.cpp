@@ -14,7 +14,6 @@
 #include <algorithm>
 #include <array>
 #include <exception>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -22,8 +21,7 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] std::string describe_exclusion(const codec::raft_member_list& list, node_id self,
-                                             node_id peer) {
+[[nodiscard]] std::string describe_omission(const codec::raft_member_list& list, node_id self, node_id peer) {
     return fmt::format("member list {} of node {} does not contain node {}", list.number, self,
                        has_member(list, self) ? peer : self);
 }
@@ -31,7 +29,7 @@ namespace {
 [[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, node_id self, node_id peer) {
     return fmt::format(
         "{}. Node {} does not take part in Raft-managed member lists: restart it with a member_service",
-        describe_exclusion(list, self, peer), peer);
+        describe_omission(list, self, peer), peer);
 }
 
 } // namespace
@@ -49,6 +47,7 @@ std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
 
 void list_exchange::attach(const node_context& node) {
     self_ = node.self.node;
+    process_ = &node.self;
     others_ = &node.internals.members;
     node_ = &node.internals.host;
     node.internals.host.set_source(*this);
@@ -72,13 +71,12 @@ void list_exchange::use(codec::raft_member_list list) {
 }
 
 void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
-    const bool was_member = has_member(current_, self_);
     if (is_in_second_round_ && node_->keeps_data() && other_members_with_data(list, self_) != other_disks()) {
         to_hand_over_.reset(); // a node that has left may have handed its data to this one
     }
     // Most lists of a cluster with keyspaces differ only in their holders.
     const auto listing_of = [](const codec::list_row& row) {
-        return std::tuple(row.node, row.listing, row.is_dismissed);
+        return std::pair(row.node, row.listing);
     };
     const bool has_same_members = std::ranges::equal(list.rows, current_.rows, {}, listing_of, listing_of);
     current_ = std::move(list);
@@ -95,7 +93,7 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
         }
     }
     for (const auto& [id, node] : closing) {
-        node_->close_link(id, describe_exclusion(current_, self_, node));
+        node_->close_link(id, describe_omission(current_, self_, node));
     }
     update_dialling();
     node_->adopt(current_);
@@ -104,9 +102,6 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
                 fmt::format("member list {} has {} members{}", current_.number, count_members(current_),
                             has_member(current_, self_) ? "" : ", but not this node"),
                 {{"list", current_.number}, {"members", count_members(current_)}});
-    }
-    if (was_member && has_left_with_last_disk()) {
-        out.log(net::log_level::warning, "left_for_now", std::string(last_disk_warning));
     }
     changed_();
 }
@@ -263,13 +258,14 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
         }
         check();
     }
-    if (is_leaving_ && !has_other_voter(latest_, self_)) {
+    if (is_leaving_ && !find_need().empty()) {
         cancel_leaving(out);
     }
     if (is_leaving_ && !has_handed_over_) {
         advance_leaving();
-    } else if (is_handing_over()) {
-        repeat_handover();
+    } else if (is_handing_over() && try_hand_over()) {
+        // The members with data on disk have changed, so the last round is repeated.
+        try_confirm_disks();
     }
     const std::uint64_t claim = node_->holders().claim();
     if (std::exchange(claim_seen_, claim) != claim || retry_due_ <= now) {
@@ -350,7 +346,8 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     }
     PHOENIX_ASSERT(is_leaving_ && own != nullptr, "a node asks for its removal only while it refuses writes",
                    is_leaving_, current_.number);
-    codec::list_row removed = removing_row(*own, departure_);
+    codec::list_row removed = removing_row(*own);
+    removed.left_in = process_->incarnation;
     removed.keeps_data = node_->keeps_data();
     removed.disks = confirmed_disks_;
     return removed;
@@ -366,12 +363,12 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
     const codec::list_row& wanted = message.row;
     check_row(wanted);
     if (const node_id sender = links_.at(link).node;
-        wanted.is_member() && (wanted.is_dismissed || (!message.is_relayed && wanted.node != sender))) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected node {} to request a removal or its own membership, found {}{}",
-                                sender,
-                                wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ",
-                                wanted.node));
+        wanted.is_member() && (wanted.left_in != 0 || (!message.is_relayed && wanted.node != sender))) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("expected node {} to request a removal or its own membership, found {}{}", sender,
+                        wanted.left_in != 0 ? "a member that has left, node " : "the membership of node ",
+                        wanted.node));
     }
     if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
         return;
@@ -455,28 +452,24 @@ void list_exchange::advance_leaving() {
     }
 }
 
-void list_exchange::repeat_handover() {
-    if (!has_member(current_, self_)) {
-        // An operator has removed this node. Only members exchange data, so it joins again.
-        is_in_second_round_ = has_handed_over_ = false;
-        retry_due_ = {};
-        node_->set_leaving(leaving_step::handing_over);
-    } else if (try_hand_over()) {
-        try_confirm_disks();
+std::string_view list_exchange::find_need() const {
+    if (!has_other_voter(latest_, self_)) {
+        return "no other member can vote";
     }
+    // If the data stayed only in the memory of the others, their crash would lose durable writes.
+    const bool is_last_disk =
+        node_->keeps_data() && has_member(latest_, self_) && other_members_with_data(latest_, self_).empty();
+    return is_last_disk ? "no other member keeps its objects on disk" : "";
 }
 
 bool list_exchange::try_confirm_disks() {
     PHOENIX_ASSERT(to_hand_over_ && has_member(current_, self_),
                    "a member decides on its departure only after it has stopped writing",
                    to_hand_over_.has_value(), current_.number);
-    // If the data stayed only in the memory of the others, their crash would lose durable writes. This node could then
-    // also return with changes that no member has. So without another disk, the members must expect its return.
-    const std::vector<node_id> disks = other_disks();
-    if (!disks.empty() && !is_held_by(disks, [this](node_id node) { return is_on_disk_of(node); })) {
+    if (node_->keeps_data() &&
+        !is_held_by(other_disks(), [this](node_id node) { return is_on_disk_of(node); })) {
         return false;
     }
-    departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
     confirmed_disks_ = hash_other_disks(current_, self_);
     retry_due_ = {};
     return true;
@@ -492,16 +485,14 @@ bool list_exchange::is_handing_over() const {
 bool list_exchange::has_left() const noexcept {
     // A recovered list may lack the row.
     const codec::list_row* const own = find_row(current_, self_);
-    return has_handed_over_ &&
-           (own == nullptr || (!own->is_member() && (own->is_dismissed || departure_ == departure::for_now)));
+    return has_handed_over_ && (own == nullptr || !own->is_member());
 }
 
 bool list_exchange::try_hand_over() {
-    // A node that reloads drops its batches. It may never get them back, if the peer that took them over dies.
-    if (!to_hand_over_ || !to_hand_over_->leq(others_->joined())) {
+    if (!to_hand_over_) {
         to_hand_over_ = node_->refuse_writes();
     }
-    // A node that is removed too early joins again, since only members exchange data.
+    // A newcomer must join first, since only members exchange data.
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;
     }
@@ -551,11 +542,6 @@ std::string list_exchange::handover_obstacle() const {
     return text;
 }
 
-bool list_exchange::has_left_with_last_disk() const {
-    const codec::list_row* const own = find_row(current_, self_);
-    return has_left() && own != nullptr && !own->is_dismissed;
-}
-
 void list_exchange::cancel_leaving(protocol_output& out) {
     is_leaving_ = is_in_second_round_ = has_handed_over_ = false;
     to_hand_over_.reset();
@@ -566,7 +552,7 @@ void list_exchange::cancel_leaving(protocol_output& out) {
     node_->set_leaving(leaving_step::none);
     changed_();
     out.log(net::log_level::warning, "leaving_cancelled",
-            "this node stays a member, and accepts writes again: no other member can vote any more");
+            fmt::format("this node stays a member, and accepts writes again: {} any more", find_need()));
 }
 
 } // namespace phoenix::replication

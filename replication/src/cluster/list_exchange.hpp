@@ -49,11 +49,6 @@ public:
     /// The pause between two attempts of a request.
     static constexpr net::nanoseconds retry_interval = std::chrono::milliseconds(250);
 
-    /// The advice for a node for which has_left_with_last_disk() is true.
-    static constexpr std::string_view last_disk_warning =
-        "no other member keeps data on disk, so keep the directory of this node. Counters are not folded, "
-        "and pinned objects are not collected, until this node returns or is removed for good";
-
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted. `initial_members` is node_options::bootstrap_expect.
     list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
@@ -83,7 +78,7 @@ public:
     [[nodiscard]] requests take_requests() noexcept;
 
     /// Refuses all further writes, and requests this node's removal once it has handed over its data
-    /// (member_service::leave). If no other member can vote any more, the node stays, and accepts writes again.
+    /// (member_service::leave). If find_need() comes to name a reason, the node stays, and accepts writes again.
     void leave();
 
     [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
@@ -104,7 +99,7 @@ public:
     /// True if this node is leaving, and waits for other members to take its data.
     [[nodiscard]] bool is_handing_over() const;
 
-    /// True if this node has handed over its data, and the list shows the departure that the node has asked for.
+    /// True if this node has handed over its data, and is off the list.
     [[nodiscard]] bool has_left() const noexcept;
 
     /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
@@ -114,8 +109,8 @@ public:
     /// Returns the reason why a leaving node has not handed over its data yet.
     [[nodiscard]] std::string handover_obstacle() const;
 
-    /// True if this node has left, and was the last member that keeps its objects on disk.
-    [[nodiscard]] bool has_left_with_last_disk() const;
+    /// Returns the reason why the other members cannot do without this node; empty if they can.
+    [[nodiscard]] std::string_view find_need() const;
 
     /// Returns the reason why this node cannot propose the first list; empty if it can.
     [[nodiscard]] std::string bootstrap_obstacle() const;
@@ -172,10 +167,8 @@ private:
     [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
-    /// Returns true, and decides on the departure, if enough disks have `to_hand_over_`.
+    /// Returns true, and sets `confirmed_disks_`, if enough disks have `to_hand_over_`.
     bool try_confirm_disks();
-    /// Repeats the last round of the handover, after the members with data on disk have changed.
-    void repeat_handover();
     /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
     [[nodiscard]] bool try_hand_over();
     /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
@@ -194,7 +187,8 @@ private:
     const std::uint64_t initial_members_;
     const std::function<void()> changed_;
     node_id self_ = 0;
-    /// Both are null until the exchange is added to a node.
+    /// These are null until the exchange is added to a node.
+    const crdt::replica_id* process_ = nullptr;
     member_host* node_ = nullptr;
     const membership* others_ = nullptr;
 
@@ -222,9 +216,7 @@ private:
     std::optional<batch_vector> to_hand_over_;
     bool is_in_second_round_ = false;
     bool has_handed_over_ = false;
-    /// Decided when the handover ends.
-    departure departure_ = departure::for_good;
-    /// The value of hash_other_disks() at that time.
+    /// The value of hash_other_disks() at the end of the handover.
     std::uint64_t confirmed_disks_ = 0;
     /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;

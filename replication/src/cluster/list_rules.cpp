@@ -57,7 +57,7 @@ std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node) 
 std::uint64_t hash_members(const codec::raft_member_list& in) {
     std::vector<std::uint64_t> words;
     for (const codec::list_row& each : in.rows) {
-        words.insert(words.end(), {each.node, each.listing, each.is_dismissed ? 1U : 0U});
+        words.insert(words.end(), {each.node, each.listing});
     }
     return crdt::bytes_hash(words) | 1U;
 }
@@ -69,17 +69,8 @@ codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row w
     return wanted;
 }
 
-codec::list_row removing_row(const codec::list_row& present, departure kind) {
-    codec::list_row removed{.node = present.node,
-                            .revision = present.revision + 1,
-                            .listing = present.listing | 1,
-                            .is_dismissed = kind != departure::for_now};
-    if (!removed.is_dismissed) {
-        // The node keeps its copies, so it stays a holder.
-        removed.claim = present.claim;
-        removed.holdings = present.holdings;
-    }
-    return removed;
+codec::list_row removing_row(const codec::list_row& present) {
+    return {.node = present.node, .revision = present.revision + 1, .listing = present.listing | 1};
 }
 
 bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {
@@ -100,8 +91,8 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
 
 void put_row(codec::raft_member_list& into, codec::list_row row) {
     row.keeps_data = row.keeps_data && row.is_member();
-    // A ban cannot be undone, so only a checked removal for good may bring one.
-    row.ban = row.is_dismissed && row.checked_members != 0 ? row.ban : 0;
+    // A ban cannot be undone, so only a checked removal may bring one.
+    row.ban = !row.is_member() && row.checked_members != 0 ? row.ban : 0;
     row.disks = row.checked_members = 0;
     const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
     if (index != into.rows.end() && index->node == row.node) {
@@ -116,12 +107,8 @@ codec::raft_member_list first_list(const membership& known) {
     const member_list& members = known.members();
     codec::raft_member_list first;
     for (const auto& [node, row] : members.rows()) {
-        if (row.listing % 2 != 0 || members.is_listed(node)) {
-            first.rows.push_back({.node = node,
-                                  .revision = 1,
-                                  .listing = row.listing,
-                                  .is_dismissed = row.is_dismissed,
-                                  .ban = row.ban});
+        if (row.is_removed() || members.is_listed(node)) {
+            first.rows.push_back({.node = node, .revision = 1, .listing = row.listing, .ban = row.ban});
         }
     }
     for (const node_id node : known.other_members()) {
@@ -150,7 +137,8 @@ bool is_member_address(const std::string& address) {
 
 void check_row(const codec::list_row& row) {
     const std::string action = fmt::format("reading the row of node {} in the member list: ", row.node);
-    if (const std::uint64_t highest = std::max({row.revision, row.listing, row.ban}); highest > number_max) {
+    if (const std::uint64_t highest = std::max({row.revision, row.listing, row.ban, row.left_in});
+        highest > number_max) {
         throw_error(errc::protocol_violation,
                     fmt::format("{}expected numbers of at most {}, found {}", action, number_max, highest));
     }

@@ -9,7 +9,6 @@
 
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/admin.hpp>
 
 #include "cluster/membership.hpp"
 
@@ -55,7 +54,7 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 [[nodiscard]] codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted);
 
 /// Returns the request that removes the node of the row `present`.
-[[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure kind);
+[[nodiscard]] codec::list_row removing_row(const codec::list_row& present);
 
 /// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk
 /// are the same as during its handover: the nodes that have taken the data may have left since. Likewise, the

@@ -23,8 +23,7 @@ constexpr std::size_t page_words = 96;
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size() +
-           2 * row.foundings.size();
+    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 2 * row.foundings.size();
 }
 
 /// Returns the size of the union of two ascending lists.
@@ -45,24 +44,18 @@ std::span<const codec::frame_kind> member_exchange::kinds() const noexcept {
     return all;
 }
 
-bool member_exchange::remove_member(node_id node, bool is_reported, bool is_for_good) {
+bool member_exchange::remove_member(node_id node, bool is_reported) {
     const bool is_linked =
         std::ranges::any_of(links_, [&](const auto& each) { return each.second.node == node; });
     if (!is_linked && is_reported && !members_.rows().contains(node)) {
         members_.merge({.node = node});
     }
-    if (is_linked || !members_.remove_member(node, is_for_good)) {
+    if (is_linked || !members_.remove_member(node)) {
         return false;
     }
     changed_();
     request_tick();
     return true;
-}
-
-void member_exchange::exclude(node_id node) {
-    members_.exclude(node);
-    changed_();
-    request_tick();
 }
 
 void member_exchange::check_rows(std::span<const codec::member> rows) const {
@@ -73,12 +66,6 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
                         fmt::format("adding node {} to the members: expected numbers of at most {}, found "
                                     "incarnation {} and listing {}",
                                     each.node, number_max, each.incarnation, each.listing));
-        }
-        if (!each.uncovered.empty() && each.uncovered.back().origin.incarnation > number_max) {
-            throw_error(
-                errc::protocol_violation,
-                fmt::format("adding uncovered batches of node {}: expected incarnations of at most {}",
-                            each.node, number_max));
         }
         const auto known = members_.rows().find(node_id(each.node));
         nodes += known == members_.rows().end() ? 1 : 0;
@@ -104,7 +91,7 @@ void member_exchange::apply(std::span<const codec::member> rows) {
     for (const codec::member& each : rows) {
         members_.merge(each);
     }
-    // A row may have removed or excluded a node that is still linked to this one. That is undone.
+    // A row may have removed a node that is linked to this one. That is undone, unless the node is banned.
     for (const auto& [id, link] : links_) {
         members_.restore(link.node);
     }
@@ -167,21 +154,13 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
         // The peer has limited its step, and needs the row again.
         from.changes_sent = 0;
     }
-    const std::uint32_t exclusion = known != members_.rows().end() ? known->second.exclusion : 0;
-    if (row.exclusion > exclusion + listing_step_max) {
-        row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
-    }
     const std::uint64_t step = known != members_.rows().end() ? known->second.standing.step : 0;
     if (row.standing.step > step + listing_step_max) {
         row.standing.step = step / 4 * 4 + listing_step_max + row.standing.step % 4;
     }
-    if ((row.is_banned() && !row.is_dismissed) || !members_.is_cluster()) {
+    if ((row.is_banned() && !row.is_removed()) || !members_.is_cluster()) {
         // A ban cannot be undone, so one wrong number must not cause it. The list of a placed shard has none.
         row.ban = 0;
-    }
-    if (row.node == members_.self()) {
-        // The claim may be about an earlier copy on this node.
-        row.caught_up = 0;
     }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.
@@ -311,8 +290,8 @@ void member_exchange::send_formats(link_id link, link_state& to, protocol_output
 void member_exchange::check() const noexcept {
     for (const auto& [id, link] : links_) {
         const auto row = members_.rows().find(link.node);
-        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() ||
-                           row->second.listing % 2 == 0 || row->second.is_banned(),
+        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() || !row->second.is_removed() ||
+                           row->second.is_banned(),
                        "a linked node is listed, unless its link is about to be closed", link.node);
     }
 }

@@ -61,10 +61,7 @@ public:
 
     /// Like member_list::remove_member(), but also returns false if the node is linked to this one. Set `is_reported`
     /// if the node appears in a peer's report. The node can then be forgotten even if its row has not arrived.
-    bool remove_member(node_id node, bool is_reported = false, bool is_for_good = false);
-
-    /// Like member_list::exclude(). Precondition: the node is not linked to this one.
-    void exclude(node_id node);
+    bool remove_member(node_id node, bool is_reported = false);
 
 private:
     struct link_state {

@@ -7,16 +7,11 @@
 #include <algorithm>
 #include <iterator>
 #include <set>
-#include <tuple>
 #include <utility>
 
 namespace phoenix::replication {
 
 namespace {
-
-[[nodiscard]] constexpr bool is_removed_row(const codec::member& row) noexcept {
-    return row.listing % 2 != 0;
-}
 
 template <class T>
 void merge_into(std::vector<T>& list, const std::vector<T>& more) {
@@ -33,32 +28,16 @@ void merge_lowest(std::vector<codec::founding>& list, const std::vector<codec::f
     list.resize(std::min(list.size(), count));
 }
 
-/// Joins two values of codec::member::uncovered.
-[[nodiscard]] std::vector<codec::vector_entry> join_uncovered(const std::vector<codec::vector_entry>& a,
-                                                              const std::vector<codec::vector_entry>& b) {
-    crdt::version_vector both = from_wire(a);
-    both.merge(from_wire(b));
-    std::vector<codec::vector_entry> latest = to_wire(both);
-    const auto kept = static_cast<std::ptrdiff_t>(std::min(latest.size(), codec::member::uncovered_max));
-    latest.erase(latest.begin(), latest.end() - kept);
-    return latest;
-}
-
 /// Joins two rows of one node. A later incarnation replaces only the types and the limits.
 void join(codec::member& known, const codec::member& row) {
-    const auto listing =
-        std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
-    std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    const std::uint64_t listing = std::max(known.listing, row.listing);
     std::vector<codec::founding> foundings = known.foundings;
     merge_lowest(foundings, row.foundings, codec::member::foundings_max);
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
-    const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
     const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
     const std::uint64_t ban = std::max(known.ban, row.ban);
-    const codec::member_standing standing{std::max(known.standing.step, row.standing.step),
-                                          std::max(known.standing.listing, row.standing.listing)};
-    const std::uint32_t caught_up = std::max(known.caught_up, row.caught_up);
+    const codec::member_standing standing{std::max(known.standing.step, row.standing.step)};
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -66,16 +45,13 @@ void join(codec::member& known, const codec::member& row) {
         merge_into(known.skipped, row.skipped);
         merge_into(known.marks, row.marks);
     }
-    std::tie(known.listing, known.is_dismissed) = listing;
-    known.uncovered = std::move(uncovered);
+    known.listing = listing;
     known.foundings = std::move(foundings);
     known.is_named = is_named;
     known.zone = zone;
-    known.exclusion = exclusion;
     known.first_incarnation = first_incarnation;
     known.ban = ban;
     known.standing = standing;
-    known.caught_up = caught_up;
 }
 
 } // namespace
@@ -94,28 +70,24 @@ bool member_list::merge(const codec::member& row) {
         // The removal of a node's earlier copy must not affect a later one.
         const codec::member& later = row.incarnation > before.incarnation ? row : before;
         known.listing = later.listing;
-        known.is_dismissed = later.is_dismissed;
     }
     if (number_ != 0) {
         // Only the Raft-managed list sets these. If a peer's row could, nodes with the same list would have different
         // views.
         known.listing = is_new ? 0 : before.listing;
-        known.is_dismissed = !is_new && before.is_dismissed;
     } else if (row.node != self_ && known.is_banned()) {
         // A node that had not heard of the ban may have listed this one again.
         known.listing |= 1;
-        known.is_dismissed = true;
     }
     const bool has_changed = is_new || known != before;
-    const bool is_arrival = is_new || known.incarnation != before.incarnation ||
-                            known.listing != before.listing || known.is_dismissed != before.is_dismissed ||
-                            known.exclusion != before.exclusion;
+    const bool is_arrival =
+        is_new || known.incarnation != before.incarnation || known.listing != before.listing;
     arrivals_ += is_arrival ? 1 : 0;
     if (has_changed) {
         changes_.note(node_id(row.node));
     }
     if (row.node == self_) {
-        // The others may have removed this node while it was away. Its higher counter wins wherever the two rows meet.
+        // The removal may have concerned earlier data of this node. Its higher counter wins wherever the two rows meet.
         restore(self_);
     }
     check();
@@ -137,34 +109,16 @@ std::vector<codec::founding> member_list::foundings() const {
     return all;
 }
 
-void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t number) {
-    // A row for an unknown node would make that node a member.
-    if (rows_.contains(origin.node)) {
-        merge({.node = origin.node, .uncovered = {{to_wire(origin), number}}});
-    }
-}
-
-bool member_list::remove_member(node_id node, bool is_for_good) {
+bool member_list::remove_member(node_id node) {
     const auto found = rows_.find(node);
-    if (!configured_.empty() || node == self_ || found == rows_.end()) {
+    if (!configured_.empty() || node == self_ || found == rows_.end() || found->second.is_removed()) {
         return false;
     }
-    codec::member& row = found->second;
-    if (is_removed_row(row) && (row.is_dismissed || !is_for_good)) {
-        return false;
-    }
-    row.listing |= 1;
-    row.is_dismissed = is_for_good;
+    ++found->second.listing;
     ++arrivals_;
     changes_.note(node);
     check();
     return true;
-}
-
-void member_list::exclude(node_id node) {
-    const auto found = rows_.find(node);
-    const std::uint32_t before = found != rows_.end() ? found->second.exclusion : 0;
-    merge({.node = node, .exclusion = std::min(before | 1, codec::member::exclusion_max)});
 }
 
 void member_list::restore(node_id node) {
@@ -172,16 +126,10 @@ void member_list::restore(node_id node) {
         return;
     }
     const auto found = rows_.find(node);
-    // The counters are raised instead of being reset. Rows are joined by their maximum, so a delayed copy of the old
-    // row would otherwise remove the node again.
-    if (found != rows_.end() && found->second.exclusion % 2 != 0) {
-        ++found->second.exclusion;
-        ++arrivals_;
-        changes_.note(node);
-    }
-    if (number_ == 0 && found != rows_.end() && is_removed_row(found->second)) {
+    // The counter is raised instead of being reset. Rows are joined by their maximum, so a delayed copy of the old row
+    // would otherwise remove the node again.
+    if (number_ == 0 && found != rows_.end() && found->second.is_removed()) {
         ++found->second.listing;
-        found->second.is_dismissed = false;
         ++arrivals_;
         changes_.note(node);
     }
@@ -194,13 +142,11 @@ void member_list::adopt(const codec::raft_member_list& list) {
     configured_.clear();
     for (auto& [node, row] : rows_) {
         row.listing = 0;
-        row.is_dismissed = false;
     }
     for (const codec::list_row& each : list.rows) {
         codec::member& row = rows_[node_id(each.node)];
         row.node = each.node;
         row.listing = each.listing;
-        row.is_dismissed = each.is_dismissed;
         row.ban = std::max(row.ban, each.ban);
         if (each.is_member()) {
             configured_.push_back(node_id(each.node));
@@ -218,7 +164,7 @@ bool member_list::is_listed(node_id node) const noexcept {
         return std::ranges::binary_search(configured_, node);
     }
     const auto found = rows_.find(node);
-    return found == rows_.end() || !is_removed_row(found->second);
+    return found == rows_.end() || !found->second.is_removed();
 }
 
 bool member_list::is_banned(node_id node) const noexcept {
@@ -226,51 +172,31 @@ bool member_list::is_banned(node_id node) const noexcept {
     return found != rows_.end() && found->second.is_banned();
 }
 
-bool member_list::is_awaited(node_id node) const {
-    return is_listed(node) && !std::ranges::binary_search(excluded(), node);
-}
-
-bool member_list::is_majority_without(std::vector<node_id> absent) const {
-    std::ranges::sort(absent);
-    merge_into(absent, excluded());
-    return derived().is_majority_without(absent);
-}
-
-bool member_list::derived_lists::is_majority_without(const std::vector<node_id>& absent) const {
+bool member_list::is_majority_without(const std::vector<node_id>& absent) const {
+    const derived_lists& lists = derived();
     const auto is_present = [&](node_id node) {
         return !std::ranges::binary_search(absent, node);
     };
     // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
-    return 2 * std::ranges::count_if(electorate, is_present) > std::ssize(electorate) ||
-           (named.size() == 2 && std::ranges::all_of(named, is_present));
+    return 2 * std::ranges::count_if(lists.electorate, is_present) > std::ssize(lists.electorate) ||
+           (lists.named.size() == 2 && std::ranges::all_of(lists.named, is_present));
 }
 
 const member_list::derived_lists& member_list::derived() const {
     if (derived_.changes == changes_.count()) {
         return derived_;
     }
-    derived_lists lists{changes_.count(), {}, configured_, {}};
+    derived_lists lists{changes_.count(), {}, configured_};
     for (const auto& [node, row] : rows_) {
-        if (!is_listed(node)) {
-            continue;
-        }
-        if (configured_.empty()) {
+        if (configured_.empty() && !row.is_removed()) {
             lists.electorate.push_back(node);
-        }
-        if (configured_.empty() && row.is_named) {
-            lists.named.push_back(node);
-        }
-        if (row.exclusion % 2 != 0) {
-            lists.excluded.push_back(node);
+            if (row.is_named) {
+                lists.named.push_back(node);
+            }
         }
     }
     if (lists.named.size() >= 3) {
         lists.electorate = lists.named;
-    }
-    // Exclusions count only for a majority. Otherwise, both sides of a partition could exclude each other, and each
-    // would collect tombstones that the other one still needs.
-    if (is_cluster() && !lists.is_majority_without(lists.excluded)) {
-        lists.excluded.clear();
     }
     return derived_ = std::move(lists);
 }
@@ -284,20 +210,11 @@ node_id member_list::find_without(std::uint64_t type) const noexcept {
     return 0;
 }
 
-node_id member_list::find_skipped() const noexcept {
-    if (!excluded().empty()) {
-        return excluded().front();
-    }
-    const auto found = std::ranges::find_if(
-        rows_, [](const auto& each) { return is_removed_row(each.second) && !each.second.is_dismissed; });
-    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
-}
-
 std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& heard,
                                                     node_id doubted) const {
     std::vector<node_id> all = configured_;
     for (const auto& [node, row] : rows_) {
-        if (node == doubted || (configured_.empty() && !row.is_dismissed)) {
+        if (node == doubted || (configured_.empty() && !row.is_removed())) {
             merge_into(all, {node});
         }
     }
@@ -310,18 +227,6 @@ std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& 
     };
     // Half of the nodes are enough, since they overlap every majority.
     return 2 * std::ranges::count_if(all, vouches) < std::ssize(all) ? silent : std::vector<node_id>();
-}
-
-std::vector<crdt::replica_id> member_list::find_uncovered(const batch_vector& joined) const {
-    std::vector<crdt::replica_id> found;
-    for (const auto& [node, row] : rows_) {
-        for (const codec::vector_entry& each : row.uncovered) {
-            if (const crdt::replica_id origin = from_wire(each.origin); each.number > joined.at(origin)) {
-                found.push_back(origin);
-            }
-        }
-    }
-    return found;
 }
 
 std::uint64_t member_list::view_of(const std::vector<node_id>& nodes) const noexcept {
@@ -402,7 +307,7 @@ bool member_list::hash_alike(std::string_view format) const {
 
 void member_list::check() const noexcept {
     const auto own = rows_.find(self_);
-    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_removed_row(own->second),
+    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !own->second.is_removed(),
                    "only a Raft-managed list can lack the local node", self_, own->second.listing);
     PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "a Raft-managed list has a member", number_);
 }

@@ -16,8 +16,8 @@
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
-#include "base/batch_vector.hpp"
 #include "base/change_log.hpp"
+#include "cluster/closing_ledger.hpp"
 #include "cluster/format_catalog.hpp"
 
 #include <cstdint>
@@ -57,17 +57,11 @@ public:
     /// in common, even if the group is bootstrapped anew while one of them is away.
     [[nodiscard]] std::vector<codec::founding> foundings() const;
 
-    /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
-    void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
+    /// Removes a node without banning it, which suffices for the list of a placed shard. Returns false if the members
+    /// are configured or Raft-managed, or if the node is the local one, is unknown, or was already removed.
+    bool remove_member(node_id node);
 
-    /// Removes a node from the list until it returns. Returns false if the members are configured or Raft-managed, or
-    /// if the node is the local one, is unknown, or was already removed with the same `is_for_good`.
-    bool remove_member(node_id node, bool is_for_good = false);
-
-    /// Lets expiry and garbage collection go on without a member (shard/gc/absence_monitor.hpp).
-    void exclude(node_id node);
-
-    /// Undoes remove_member() and exclude(), unless the node is another one, and is banned.
+    /// Lists a removed node again, unless it is another one, and is banned.
     void restore(node_id node);
 
     /// Replaces the members by those of a Raft-managed list, which need not contain the local node.
@@ -81,23 +75,16 @@ public:
 
     [[nodiscard]] bool is_listed(node_id node) const noexcept;
 
-    /// True if the node was removed for good, and is not known to have started with new data since.
+    /// True if the node was removed, and is not known to have started with new data since.
     [[nodiscard]] bool is_banned(node_id node) const noexcept;
-
-    /// The ids of the excluded members, ascending. In the cluster's list, exclusions count only while the other members
-    /// are a majority.
-    [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }
-
-    /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.
-    [[nodiscard]] bool is_awaited(node_id node) const;
 
     /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
     /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
     /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
     [[nodiscard]] const std::vector<node_id>& electorate() const { return derived().electorate; }
 
-    /// True if a majority remains without the excluded members and those in `absent`.
-    [[nodiscard]] bool is_majority_without(std::vector<node_id> absent) const;
+    /// True if a majority remains without the members in `absent`, which must be ascending.
+    [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
 
     /// The ids of all members if they are configured or Raft-managed, ascending; otherwise empty.
     [[nodiscard]] const std::vector<node_id>& configured() const noexcept { return configured_; }
@@ -105,22 +92,16 @@ public:
     /// Returns a listed node that does not know a type; 0 if there is none.
     [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept;
 
-    /// Returns a node that barriers skip although it may return: one that is excluded, or removed but not for good.
-    /// Returns 0 if there is none. A member that is merely unreachable is not skipped.
-    [[nodiscard]] node_id find_skipped() const noexcept;
     /// Returns the nodes outside `heard` (ascending) if they may be the only ones with a write that a majority has
-    /// confirmed; otherwise none. The majority may have included removed nodes, and nodes that have lost the write
-    /// since: those that codec::member::may_lack_writes(), and `doubted`, which need not be a member.
+    /// confirmed; otherwise none. The majority may have included nodes that have lost the write since:
+    /// those that codec::member::may_lack_writes(), and `doubted`, which need not be a member.
     [[nodiscard]] std::vector<node_id> find_sole_holders(const std::vector<node_id>& heard,
                                                          node_id doubted = {}) const;
-
-    /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
-    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const batch_vector& joined) const;
 
     /// Returns a *view*: a hash of these nodes, which must be ascending, with their incarnations and listings. Never 0.
     [[nodiscard]] std::uint64_t view_of(const std::vector<node_id>& nodes) const noexcept;
 
-    /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
+    /// The number of times that a node was added, removed or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
 
     /// False if the types of `sender` are known, and no node has announced or skipped this type.
@@ -144,6 +125,16 @@ public:
 
     [[nodiscard]] const format_catalog& formats() const noexcept { return cluster().formats_; }
 
+    /// The closings among these members. They are saved with the rows.
+    [[nodiscard]] closing_ledger& closings() noexcept { return closings_; }
+
+    [[nodiscard]] const closing_ledger& closings() const noexcept { return closings_; }
+
+    /// Records that this copy has missed a closing. That concerns the whole node, whose directory is from the past.
+    void mark_outdated() noexcept { (is_cluster() ? *this : *cluster_).is_outdated_ = true; }
+
+    [[nodiscard]] bool is_outdated() const noexcept { return cluster().is_outdated_; }
+
     [[nodiscard]] const std::map<node_id, codec::member>& rows() const noexcept { return rows_; }
 
     [[nodiscard]] const change_log<node_id>& changes() const noexcept { return changes_; }
@@ -154,9 +145,6 @@ private:
         std::optional<std::uint64_t> changes;
         std::vector<node_id> named;
         std::vector<node_id> electorate;
-        std::vector<node_id> excluded;
-
-        [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
     };
 
     [[nodiscard]] const derived_lists& derived() const;
@@ -168,6 +156,8 @@ private:
     std::vector<node_id> configured_;
     std::map<node_id, codec::member> rows_;
     format_catalog formats_;
+    closing_ledger closings_;
+    bool is_outdated_ = false;
     change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;

@@ -61,8 +61,6 @@ public:
 
     /// Refuses all further writes, and returns a vector that covers everything that the node has. Returns nothing while
     /// some changes cannot be put into batches yet (shard/rejoin/uncovered_objects.hpp).
-    /// Also returns nothing during a reload, and while the node's disk has changes that the reload has not brought
-    /// back.
     [[nodiscard]] virtual std::optional<batch_vector> refuse_writes() = 0;
 
     /// Undoes refuse_writes(), unless the node is stopping or was fenced.
@@ -71,7 +69,7 @@ public:
     /// True if a later process has this node's id, or if the node is banned.
     [[nodiscard]] virtual bool is_fenced() const noexcept = 0;
 
-    /// Rejects with errc::banned if this node was removed for good.
+    /// Rejects with errc::banned if this node was removed.
     [[nodiscard]] virtual result<> expect_no_ban() const = 0;
 
     /// Checks a departure with the linked members, and changes nothing. The outcome is `ok` or `rejected`, as described

@@ -148,12 +148,6 @@ void node_flags::add_members() {
     flags_.add("--lenient-start", options_.life.starts_leniently,
                "Become ready after 10 s even without data and without an answer of the other peers. Data may "
                "then seem to be missing");
-    flags_.add_choice(
-        "--on-absence", options_.gc.on_absence,
-        "If expired and removed data takes too much memory because a peer is absent: exclude (a "
-        "majority goes on without that peer, and renewals that only it has seen are lost) or "
-        "refuse-writes",
-        {{"exclude", absence_policy::exclude}, {"refuse-writes", absence_policy::refuse_writes}});
 }
 
 void node_flags::add_disk() {

@@ -430,7 +430,7 @@ shard_companion* raw_keyspace::visit(std::uint32_t shard, operation_kind kind, c
     detail::shard& data = replica.copy()->data();
     const bool is_write = kind != operation_kind::query;
     if ((is_write && data.is_throttled()) ||
-        (kind == operation_kind::update && data.objects().is_memory_full())) {
+        (kind == operation_kind::update && !data.objects().admits_growth())) {
         return nullptr;
     }
     // A copy loses nothing within one incarnation, so only the first call needs to look at the token.

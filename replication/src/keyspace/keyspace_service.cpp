@@ -463,8 +463,7 @@ void keyspace_service::write_metrics(telemetry::metric_writer& out) const {
     auto writes = out.counter("phoenix_keyspace_writes_total", "Writes of this node's program, by outcome.");
     auto reads = out.counter("phoenix_keyspace_reads_total", "Reads of this node's program, by outcome.");
     auto forwarded = out.counter("phoenix_keyspace_forwarded_total", "Requests sent to other nodes.");
-    auto copies =
-        out.counter("phoenix_keyspace_copies_total", "Copies that were loaded, reloaded or dropped.");
+    auto copies = out.counter("phoenix_keyspace_copies_total", "Copies that were loaded or dropped.");
     auto moved = out.counter("phoenix_keyspace_moved_bytes_total", "Bytes received to fill new copies.");
     auto moves = out.gauge("phoenix_keyspace_moves", "Shards that this node is receiving.");
     auto idle = out.gauge("phoenix_keyspace_idle_shards", "Copies without periodic acks and comparisons.");
@@ -478,6 +477,9 @@ void keyspace_service::write_metrics(telemetry::metric_writer& out) const {
         out.gauge("phoenix_keyspace_pinned_bytes", "Removed and expired data that cannot be freed yet.");
     auto upkeep = out.counter("phoenix_keyspace_object_events_total",
                               "Objects that this node has collected, expired or repaired.");
+    auto early =
+        out.counter("phoenix_keyspace_gc_events_total",
+                    "Collections and expirations without an absent holder, and renewals that came too late.");
     for (const auto& [id, hosted] : parts_->spaces) {
         const keyspace_status now = hosted.machine.status();
         const telemetry::label space{"keyspace", now.name};
@@ -501,7 +503,6 @@ void keyspace_service::write_metrics(telemetry::metric_writer& out) const {
         add(copies, "event", "loaded", now.counters.loaded);
         add(copies, "event", "opened_without_evidence", now.counters.opened_without_evidence);
         add(copies, "event", "dropped", now.counters.dropped);
-        add(copies, "event", "reloaded", now.counters.reloads);
         moved.add({space}, now.counters.moved_bytes);
         moves.add({space}, now.moves.size());
         idle.add({space}, now.idle);
@@ -514,6 +515,9 @@ void keyspace_service::write_metrics(telemetry::metric_writer& out) const {
         add(upkeep, "event", "collected", now.counters.collected_objects);
         add(upkeep, "event", "expired", now.counters.expired_objects);
         add(upkeep, "event", "repaired", now.counters.repaired_objects);
+        add(early, "event", "early_collection", now.counters.early_collections);
+        add(early, "event", "early_expiration", now.counters.early_expirations);
+        add(early, "event", "late_renewal", now.counters.late_renewals);
     }
 }
 

@@ -27,23 +27,9 @@ bool is_quorum(std::span<const witness> all, std::size_t majority) noexcept {
     return silent == 0 ? vouching > 0 : silent < majority && vouching >= majority;
 }
 
-bool is_census(std::span<const witness> all, std::size_t majority) noexcept {
-    const auto is_awaited = [](const witness& each) {
-        return each.is_holder && each.heard == answer::none;
-    };
-    if (std::ranges::none_of(all, is_awaited)) {
-        return true;
-    }
-    // With an even factor, half of the copies have all confirmed writes, but are no quorum. They replace the other half
-    // once its nodes are removed. Only removed nodes miss such a change, so these cannot vouch for the record later.
-    const auto is_awaited_member = [&](const witness& each) {
-        return is_awaited(each) && !each.is_removed;
-    };
-    const auto is_current = [](const witness& each) {
-        return vouches(each) && !each.was_removed;
-    };
-    return count_silent(all) < majority && std::ranges::none_of(all, is_awaited_member) &&
-           std::ranges::any_of(all, is_current);
+bool is_census(std::span<const witness> all) noexcept {
+    return std::ranges::none_of(
+        all, [](const witness& each) { return each.is_holder && each.heard == answer::none; });
 }
 
 } // namespace phoenix::replication::detail

@@ -43,10 +43,6 @@ struct witness {
     standing counted = standing::none;
     answer heard = answer::none;
     bool is_holder = false;
-    /// True if the node is off the cluster's member list, for now or for good.
-    bool is_removed = false;
-    /// True if the node has been off that list since its copy last heard a quorum.
-    bool was_removed = false;
 };
 
 /// True if the open answers overlap every majority that may have confirmed a write.
@@ -54,6 +50,6 @@ struct witness {
 
 /// True if the answers have all confirmed writes that still exist, although they are no quorum. Precondition: no holder
 /// is missing from `all`, and no data has moved between the answers.
-[[nodiscard]] bool is_census(std::span<const witness> all, std::size_t majority) noexcept;
+[[nodiscard]] bool is_census(std::span<const witness> all) noexcept;
 
 } // namespace phoenix::replication::detail

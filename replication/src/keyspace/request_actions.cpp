@@ -15,20 +15,11 @@ namespace phoenix::replication::detail {
 namespace {
 
 /// The errors that a reply can name, by their numbers on the wire, from 1 on.
-[[nodiscard]] std::array<std::error_code, 13> reply_causes() noexcept {
-    return {errc::storage_full,
-            errc::members_absent,
-            errc::unsupported_type,
-            errc::limit_exceeded,
-            errc::provisional_time,
-            errc::invalid_token,
-            net::errc::timed_out,
-            errc::conflict,
-            errc::schema_mismatch,
-            errc::memory_full,
-            errc::unavailable,
-            crdt::errc::unknown_members,
-            crdt::errc::insufficient_rights};
+[[nodiscard]] std::array<std::error_code, 12> reply_causes() noexcept {
+    return {errc::storage_full,     errc::unsupported_type,      errc::limit_exceeded,
+            errc::provisional_time, errc::invalid_token,         net::errc::timed_out,
+            errc::conflict,         errc::schema_mismatch,       errc::memory_full,
+            errc::unavailable,      crdt::errc::unknown_members, crdt::errc::insufficient_rights};
 }
 
 [[noreturn]] void throw_undefined(const service_state& shared, std::string_view what) {
@@ -135,7 +126,7 @@ codec::keyspace_reply failure_reply(codec::reply_status status, std::error_code 
 codec::keyspace_reply refusal_of(const std::exception& thrown) {
     const auto* const known = dynamic_cast<const std::system_error*>(&thrown);
     const std::error_code cause = known != nullptr ? known->code() : std::error_code();
-    const bool is_local = cause == errc::stopping || cause == errc::fenced || cause == errc::reloading;
+    const bool is_local = cause == errc::stopping || cause == errc::fenced;
     return failure_reply(is_local ? codec::reply_status::elsewhere : codec::reply_status::refused, cause,
                          thrown.what());
 }

@@ -178,12 +178,8 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
     }
     replication::detail::shard& data = shard_.copy()->data();
     object_store& objects = data.objects();
-    if (request.action == keyspace_action::operate && objects.is_memory_full()) {
-        return codec::keyspace_reply{
-            .status = reply_status::full,
-            .error = fmt::format("the objects of node {} exceed their share of node_options::memory_max: "
-                                 "free memory with remove() or shrink(), or raise the limit",
-                                 shared_.self.node)};
+    if (request.action == keyspace_action::operate && !objects.admits_growth()) {
+        return codec::keyspace_reply{.status = reply_status::full, .error = objects.describe_full_memory()};
     }
     const std::uint64_t before = objects.changes();
     try {
@@ -236,7 +232,7 @@ std::optional<codec::keyspace_reply> request_server::finish(net::monotonic_time 
     if (!is_read) {
         issue_token(open);
     } else if (!shard_.serves() || open.source != shard_.copy()->data().self()) {
-        // A reload may have dropped the state that met the token. Unlike a write, a read can be repeated elsewhere.
+        // The copy that met the token may be gone. Unlike a write, a read can be repeated elsewhere.
         return moving_reply();
     }
     codec::keyspace_reply reply = count(open);

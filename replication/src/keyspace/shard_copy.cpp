@@ -72,8 +72,8 @@ void shard_copy::add_member(node_id node) {
     }
 }
 
-void shard_copy::remove_member(node_id node, departure kind) {
-    exchange_.remove_member(node, true, kind == departure::for_good);
+void shard_copy::remove_member(node_id node) {
+    exchange_.remove_member(node, true);
 }
 
 void shard_copy::set_standing(node_id node, const codec::member_standing& entry) {
@@ -129,6 +129,9 @@ void shard_copy::receive(net::monotonic_time now, link_id link, const codec::cha
             return;
         }
         const channel from = found->second;
+        if (data_.closer().is_refused(from.id)) [[unlikely]] {
+            return;
+        }
         const auto owner = std::ranges::find_if(protocols_, [&](const protocol* each) {
             return std::ranges::count(each->kinds(), frame.kind()) > 0;
         });
@@ -209,7 +212,7 @@ net::monotonic_time shard_copy::sweep(net::monotonic_time now) {
     if (const net::monotonic_time due = next_sweep_.due(is_short); now < due) {
         return due;
     }
-    const std::optional<std::uint64_t> deadline = companion_->sweep(data_.progress().stable_time(), is_short);
+    const std::optional<std::uint64_t> deadline = companion_->sweep(data_.expiry_time(), is_short);
     constexpr net::nanoseconds interval = std::chrono::milliseconds(500);
     next_sweep_.set(now, deadline == 0U ? net::nanoseconds(1) : interval, data_.census().hurried_pause());
     if (!deadline) {

@@ -6,8 +6,6 @@
 // as a new link that loses and reorders nothing. Use a copy only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/admin.hpp>
-
 #include "keyspace/service_state.hpp"
 #include "keyspace/watch_server.hpp"
 #include "shard/placed_shards.hpp"
@@ -74,7 +72,7 @@ public:
 
     void add_member(node_id node);
     /// Does nothing while there is a channel to that node.
-    void remove_member(node_id node, departure kind);
+    void remove_member(node_id node);
 
     /// Joins an entry into the record of counted copies (quorum_rules.hpp). Precondition: the node has a row.
     void set_standing(node_id node, const codec::member_standing& entry);

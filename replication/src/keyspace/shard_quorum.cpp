@@ -29,12 +29,6 @@ codec::member_standing shard_quorum::entry_of(node_id node) const noexcept {
     return row != rows.end() ? row->second.standing : codec::member_standing();
 }
 
-std::uint64_t shard_quorum::listing_of(node_id node) const noexcept {
-    const auto& rows = space_.shared.node.members->rows();
-    const auto row = rows.find(node);
-    return row != rows.end() ? row->second.listing : 0;
-}
-
 std::vector<node_id> shard_quorum::counted() const {
     std::vector<node_id> found;
     for (const auto& [node, row] : copy_.members().rows()) {
@@ -70,8 +64,7 @@ bool shard_quorum::is_open(node_id node) const {
 }
 
 bool shard_quorum::vouches() const {
-    return is_open(self()) && standing_of(self()) >= standing::confirming &&
-           entry_of(self()).listing == listing_of(self());
+    return is_open(self()) && standing_of(self()) >= standing::confirming;
 }
 
 // --- Evidence.
@@ -115,7 +108,7 @@ bool shard_quorum::has_census(const answers& heard) {
     // A counted node may have become a holder after this node's list was committed.
     for (const node_id node : counted()) {
         const auto row = cluster.find(node);
-        nodes[node].is_holder = row != cluster.end() && !row->second.is_dismissed;
+        nodes[node].is_holder = row != cluster.end() && !row->second.is_removed();
     }
     // A node without data needs no channel: its announcement is its answer.
     std::map<node_id, bool> has_nothing;
@@ -129,11 +122,9 @@ bool shard_quorum::has_census(const answers& heard) {
         all.push_back({.node = node,
                        .counted = standing_of(node),
                        .heard = has_nothing[node] ? answer::closed : heard(node),
-                       .is_holder = each.is_holder,
-                       .is_removed = listing_of(node) % 2 != 0,
-                       .was_removed = listing_of(node) != entry_of(node).listing});
+                       .is_holder = each.is_holder});
     }
-    if (!is_census(all, space_.majority()) || !is_recorded()) {
+    if (!is_census(all) || !is_recorded()) {
         return false;
     }
     // Data can move from a node that answers late to one that has answered early. So the holders are asked once more,
@@ -172,13 +163,12 @@ void shard_quorum::advance(net::monotonic_time now, bool is_remembered) {
         return standing_of(node) == standing::retiring;
     };
     const std::vector<node_id> nodes = counted();
-    if (may_confirm(self()) && entry_of(self()).listing >= listing_of(self()) &&
-        std::ranges::none_of(nodes, is_retiring)) {
+    if (may_confirm(self()) && std::ranges::none_of(nodes, is_retiring)) {
         return restart();
     }
     is_busy_ = true;
     if (!round_) {
-        round_ = round{.barrier = copy_.data().rounds().ask(), .began = now, .listing = listing_of(self())};
+        round_ = round{.barrier = copy_.data().rounds().ask(), .began = now};
         for (const node_id node : nodes) {
             round_->steps[node] = entry_of(node).step;
         }
@@ -187,7 +177,7 @@ void shard_quorum::advance(net::monotonic_time now, bool is_remembered) {
     const auto heard = [this](node_id node) {
         return !has_answered(node) ? answer::none : is_open(node) ? answer::open : answer::closed;
     };
-    if (!round_->collected) {
+    if (!round_->is_second) {
         if (is_remembered && has_answered(self()) &&
             is_enough(heard, now - round_->began >= space_.shared.options.load_timeout)) {
             end_first_round();
@@ -244,26 +234,23 @@ bool shard_quorum::has_answered(node_id node) const {
 void shard_quorum::end_first_round() {
     // Entries only grow, so this has no effect if a replica has marked this copy meanwhile.
     const std::uint64_t step = round_->steps.at(self());
-    copy_.set_standing(self(), {.step = step / 4 * 4 + 2, .listing = round_->listing});
+    copy_.set_standing(self(), {.step = step / 4 * 4 + 2});
     const bool retires = std::ranges::any_of(round_->steps, [](const auto& each) {
         return detail::standing_of({each.second}) == standing::retiring;
     });
     if (!retires) {
         return restart();
     }
-    round_->collected = copy_.data().delta().joined();
+    round_->is_second = true;
     round_->barrier = copy_.data().rounds().ask();
 }
 
 bool shard_quorum::is_written_back() const {
-    const durable_vectors& disks = copy_.data().durable();
     std::size_t stored = 0;
     bool is_everywhere = true;
     for (const node_id node : counted()) {
-        // A failed disk does not hold barriers up for ever.
-        const crdt::replica_id peer{node, copy_.data().progress().incarnation_of(node)};
-        const bool has_all = has_answered(node) && (node == self() || !disks.is_durable_at(peer, {}) ||
-                                                    disks.is_durable_at(peer, *round_->collected));
+        // A copy answers only once this one's batches are on its disk.
+        const bool has_all = has_answered(node);
         stored += has_all && may_confirm(node) ? 1 : 0;
         is_everywhere = is_everywhere && (has_all || standing_of(node) == standing::retiring);
     }

@@ -116,11 +116,10 @@ private:
     struct round {
         std::uint64_t barrier = 0;
         net::monotonic_time began;
-        /// The steps of the record, and this node's listing in the cluster, when the round began.
+        /// The steps of the record when the round began.
         std::map<node_id, std::uint64_t> steps = {};
-        std::uint64_t listing = 0;
-        /// Set in the second round of a retirement: the batches that the first one has collected.
-        std::optional<batch_vector> collected = {};
+        /// True in the second round of a retirement, which stores the batches that the first one has collected.
+        bool is_second = false;
     };
 
     [[nodiscard]] node_id self() const noexcept { return space_.shared.self.node; }
@@ -130,8 +129,6 @@ private:
     [[nodiscard]] standing standing_of(node_id node) const noexcept {
         return detail::standing_of(entry_of(node));
     }
-
-    [[nodiscard]] std::uint64_t listing_of(node_id node) const noexcept;
 
     [[nodiscard]] std::vector<witness> list_counted(const answers& heard) const;
     /// `heard` is called for this node, and for the nodes to which this copy has a channel.

@@ -23,7 +23,9 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
     sum.collected_objects += copy.gc.collected_objects;
     sum.expired_objects += copy.gc.expired_objects;
     sum.repaired_objects += copy.convergence.repaired;
-    sum.reloads += copy.gc.reloads;
+    sum.early_collections += copy.gc.early_collections;
+    sum.early_expirations += copy.gc.early_expirations;
+    sum.late_renewals += copy.gc.late_renewals;
 }
 
 } // namespace
@@ -54,8 +56,8 @@ void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
 // - *After an emptied or damaged disk*, or a restart without a disk, it needs the same. This copy may have confirmed
 //   writes that it has lost. If it opened at once, it could complete a majority in which no copy has them.
 //
-// An open copy closes again if it turns out to be stale (shard/rejoin/rejoiner.hpp). So does one that may have
-// missed confirmed writes, such as a copy that is no longer counted, and whose node becomes a replica again.
+// An open copy closes again if it may have missed confirmed writes, such as a copy that is no longer counted, and whose
+// node becomes a replica again.
 //
 // **A node's own requests never go behind its disk.** A restored copy may have writes that no other copy has. An update
 // at another replica would then start from an older value, and replace them. So the requests wait for an intact copy,
@@ -102,8 +104,7 @@ void shard_replica::forget_restored_batches() {
                    return peers_.at(link).node == node && has_restored_batches(link);
                });
     };
-    // A reload hands the batches over under other numbers, so no peer may ever report the restored ones.
-    if (!restored_->leq(copy_->data().delta().joined()) || std::ranges::all_of(replicas_, has_them)) {
+    if (std::ranges::all_of(replicas_, has_them)) {
         restored_.reset();
     }
 }
@@ -280,9 +281,7 @@ void shard_replica::watch_for_loss() {
 }
 
 bool shard_replica::is_intact() const {
-    const std::optional<batch_vector>& needed = std::get<filled>(life_).intact_with;
-    return needed && needed->leq(copy_->data().delta().joined()) &&
-           quorum_->is_counted(space_.shared.self.node);
+    return std::get<filled>(life_).was_open && quorum_->is_counted(space_.shared.self.node);
 }
 
 // --- Input.
@@ -483,8 +482,7 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
 void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     host(now, std::move(placed));
     const bool was_open = copy_->data().disk()->is_filled();
-    life_ =
-        filled{.intact_with = was_open ? std::optional(batch_vector()) : std::nullopt, .is_whole = was_open};
+    life_ = filled{.was_open = was_open, .is_whole = was_open};
     restored_ = copy_->data().delta().joined();
 }
 
@@ -517,16 +515,6 @@ void shard_replica::watch_identity(net::monotonic_time now) {
     }
 }
 
-void shard_replica::renew_incarnation() {
-    if (filled* const own = std::get_if<filled>(&life_); own != nullptr && own->intact_with) {
-        own->intact_with->merge(copy_->data().delta().joined());
-    }
-    if (filled* const own = std::get_if<filled>(&life_)) {
-        own->is_whole = false;
-    }
-    overtake(0);
-}
-
 void shard_replica::overtake(std::uint64_t highest) {
     const net::monotonic_time now = space_.shared.node.loop->now();
     identity_.renewed(now);
@@ -539,8 +527,7 @@ void shard_replica::overtake(std::uint64_t highest) {
 
 void shard_replica::close(net::monotonic_time now) {
     if (filled* const own = std::get_if<filled>(&life_)) {
-        own->intact_with.reset();
-        own->has_opened_alone = own->may_replace_lost_copy = false;
+        own->was_open = own->has_opened_alone = own->may_replace_lost_copy = false;
     }
     if (!copy_->data().is_stopping()) {
         copy_->data().suspend();
@@ -642,7 +629,7 @@ void shard_replica::end_loading() {
                    "a copy opens only after it has heard the other copies", number_, life_.index());
     filled& own = std::get<filled>(life_);
     ++space_.counters.loaded;
-    if (!own.intact_with) {
+    if (!own.was_open) {
         own.has_opened_alone = space_.shared.members.size() == 1;
         own.may_replace_lost_copy = own.has_opened_alone && !own.is_whole && !space_.options.is_cache;
         own.lacks_entry = own.may_replace_lost_copy;
@@ -652,11 +639,12 @@ void shard_replica::end_loading() {
                 "this cache goes on without holders that may have more data");
         }
     }
-    own.intact_with.emplace();
-    // A copy that returns with one of these nodes may have data that this one is about to remove and collect.
+    own.was_open = true;
+    // An earlier copy may have fed one of these nodes, and have lost its row in a crash. A closing without that node
+    // would leave it with data that all others refuse.
     for (const node_id node : absent_holders()) {
         if (!copy_->members().rows().contains(node)) {
-            copy_->remove_member(node, departure::for_now);
+            copy_->add_member(node);
         }
     }
 }
@@ -695,18 +683,10 @@ bool shard_replica::is_handed_over() {
         progress.emplace();
     }
     const std::vector<node_id> confirmed = data.depart(*progress).nodes;
-    // While a member is away, a replica can catch up only with a copy that has caught up, and this may be the last one.
-    const absence_monitor& absences = data.absences();
-    const bool is_relied_on = !space_.awaited.empty() && absences.has_caught_up();
-    const auto has_caught_up = [&absences](node_id node) {
-        return absences.has_caught_up(node);
-    };
-    return !replicas_.empty() && (!is_relied_on || std::ranges::any_of(replicas_, has_caught_up)) &&
-           std::ranges::all_of(replicas_, [&](node_id node) {
-               const shard_peer* const peer = quorum_->find_peer(node);
-               return peer != nullptr && peer->is_loaded_replica() &&
-                      std::ranges::binary_search(confirmed, node);
-           });
+    return !replicas_.empty() && std::ranges::all_of(replicas_, [&](node_id node) {
+        const shard_peer* const peer = quorum_->find_peer(node);
+        return peer != nullptr && peer->is_loaded_replica() && std::ranges::binary_search(confirmed, node);
+    });
 }
 
 void shard_replica::drop_copy(net::monotonic_time now) {
@@ -757,19 +737,12 @@ void shard_replica::update_members(net::monotonic_time now) {
     for (const node_id node : replicas_) {
         copy_->add_member(node);
     }
-    std::vector<node_id> without_data;
     for (const auto& [link, peer] : peers_) {
         if (peer.has_copy()) {
             copy_->add_member(peer.node);
         }
-        // A peer that has announced nothing yet may have data.
-        if (!peer.has_data() && space_.links.at(link).view != 0 &&
-            copy_->members().rows().contains(peer.node)) {
-            without_data.push_back(peer.node);
-        }
     }
     members_seen_ = copy_->members().changes().count();
-    copy_->data().absences().set_nodes_without_data(std::move(without_data));
     // A member that has left may have handed the shard to any node, so all nodes must have said which copies they have.
     if (stage() < copy_stage::loading || !space_.awaited.empty() ||
         !shared.node.members->is_listed(shared.self.node)) {
@@ -777,24 +750,19 @@ void shard_replica::update_members(net::monotonic_time now) {
     }
     const bool may_remove = next_removal_ <= now;
     for (const auto& [node, row] : copy_->members().rows()) {
-        if (node == shared.self.node || row.is_dismissed || std::ranges::binary_search(replicas_, node)) {
-            continue;
-        }
-        const std::optional<departure> kind = find_departure(row);
-        // A copy that has itself been away may be stale. If it collected without a node that can return, both would be.
-        if (!kind || (kind == departure::for_now &&
-                      (!copy_->members().is_listed(node) || !copy_->data().absences().has_caught_up()))) {
+        if (node == shared.self.node || row.is_removed() || std::ranges::binary_search(replicas_, node) ||
+            !has_departed(row)) {
             continue;
         }
         is_removal_due_ = !may_remove;
         if (may_remove) {
-            copy_->remove_member(node, *kind);
+            copy_->remove_member(node);
             next_removal_ = net::later(now, std::chrono::seconds(1));
         }
     }
 }
 
-std::optional<departure> shard_replica::find_departure(const codec::member& row) {
+bool shard_replica::has_departed(const codec::member& row) {
     const node_id node(row.node);
     bool is_linked = false;
     bool has_confirmed = true;
@@ -808,25 +776,15 @@ std::optional<departure> shard_replica::find_departure(const codec::member& row)
             peer.offer = ++space_.shared.last_offer;
         }
         is_linked = true;
-        has_confirmed = has_confirmed && !peer.has_copy() && peer.theirs.offer == peer.offer;
+        has_confirmed =
+            has_confirmed && peer.theirs.stage == copy_stage::absent && peer.theirs.offer == peer.offer;
     }
     if (is_linked) {
-        return has_confirmed ? std::optional(departure::for_good) : std::nullopt;
+        return has_confirmed;
     }
+    // The cluster's rows precede those of a shard. So a node that no member knows was made up by a faulty peer.
     const member_list& cluster = *space_.shared.node.members;
-    if (cluster.number() == 0 && !cluster.configured().empty()) {
-        return cluster.is_listed(node) ? std::nullopt : std::optional(departure::for_good);
-    }
-    const auto known = cluster.rows().find(node);
-    if (known == cluster.rows().end()) {
-        // No member knew this node when it announced its view. It has joined since, or a faulty peer has made it up.
-        return departure::for_now;
-    }
-    // A Raft-managed list never removes a node that it has not admitted, but a node without the list may have met it.
-    if (known->second.listing % 2 == 0 && cluster.is_listed(node)) {
-        return std::nullopt;
-    }
-    return known->second.is_dismissed ? departure::for_good : departure::for_now;
+    return !cluster.is_listed(node) || (cluster.configured().empty() && !cluster.rows().contains(node));
 }
 
 // --- Channels.
@@ -860,7 +818,7 @@ void shard_replica::update_channel(net::monotonic_time now, link_id link) {
     if (address.sender_offer == 0 || address.receiver_offer == 0) {
         return;
     }
-    // A copy outlives a reload of its node, so it can appear on the node's new link before the old link has closed.
+    // A copy outlives its node's incarnation, so it can appear on the node's new link before the old link has closed.
     const auto twin = std::ranges::find_if(copy_->channels(), [&](const auto& each) {
         return each.second.peer == crdt::replica_id{peer.node, peer.theirs.incarnation};
     });
@@ -922,7 +880,9 @@ copy_stage shard_replica::stage() const noexcept {
 
 codec::announced_copy shard_replica::describe() const noexcept {
     if (stage() == copy_stage::absent) {
-        return {.shard = number_, .stage = copy_ != nullptr ? copy_stage::incomplete : copy_stage::absent};
+        // A crash would bring back a copy that is still being erased, so closings must not go on without it yet.
+        return {.shard = number_,
+                .stage = copy_ != nullptr || is<erasing>() ? copy_stage::incomplete : copy_stage::absent};
     }
     const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
     return {.shard = number_,
@@ -985,7 +945,6 @@ causal_token shard_replica::token_since(std::uint64_t incarnation) const {
     }
     PHOENIX_ASSERT(copy_ != nullptr, "a copy that has served exists, or has left its token", number_,
                    incarnation);
-    // The tokens of a copy also name what it had before a reload.
     return copy_->data().token();
 }
 

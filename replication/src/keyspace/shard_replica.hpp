@@ -6,9 +6,10 @@
 // replicas have retired it, and have confirmed that they keep the shard. A confirmation counts only if it was made
 // after this node gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
 //
-// Collection and expiry wait for the copy's members: the replicas, and every node that any copy has had a channel to. A
-// member is removed once it confirms that it has no copy, or when it is removed from the cluster.
-// tests/models/shard_moves.py is a model of these rules. Use the class only on the loop's thread.
+// Closings and expiry wait for the copy's members: the replicas, every node that any copy has had a channel to, and the
+// holders that were absent when a copy opened. A member is removed once it confirms that it has no copy, or when it is
+// removed from the cluster.
+// tests/models/holders.py and watermarks.py model the moves. Use the class only on the loop's thread.
 #pragma once
 
 #include "cluster/identity_watch.hpp"
@@ -156,9 +157,8 @@ private:
 
     /// The copy has channels to all other copies. It is loading or open, as its shard says.
     struct filled {
-        /// Set if the copy has been open, also before a restart. It has all writes that it has confirmed once it has
-        /// joined these batches, which a reload has dropped.
-        std::optional<batch_vector> intact_with = {};
+        /// True if the copy has been open, also before a restart, and has not been closed since.
+        bool was_open = false;
         /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
         bool has_opened_alone = false;
         /// True from such an opening until all other members have announced whether there was an earlier copy.
@@ -211,9 +211,7 @@ private:
         return space_.shared.node.has_unsent_frames();
     }
 
-    void renew_incarnation() override;
-
-    /// Like renew_incarnation(), for a copy that has already run in the incarnation `highest`.
+    /// Closes all channels, and continues in an incarnation above `highest`.
     void overtake(std::uint64_t highest);
 
     // --- The life of the copy.
@@ -223,7 +221,7 @@ private:
     /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
     void advance(net::monotonic_time now, bool is_in_use);
     void watch_identity(net::monotonic_time now);
-    /// True if the copy is counted, has been open before, and has lost none of its batches since.
+    /// True if the copy is counted, and has been open before. It then has all writes that it has confirmed.
     [[nodiscard]] bool is_intact() const;
     /// True if the shard is known to have no keeper (whole_copies.hpp).
     [[nodiscard]] bool may_begin_anew();
@@ -258,8 +256,8 @@ private:
     // --- The copy's members and channels.
 
     void update_members(net::monotonic_time now);
-    /// Returns the way in which a member has left, if it has. May ask the member whether it has a copy.
-    [[nodiscard]] std::optional<departure> find_departure(const codec::member& row);
+    /// True if a member has no copy, or none that may return. May ask the member.
+    [[nodiscard]] bool has_departed(const codec::member& row);
     void update_channels(net::monotonic_time now);
     /// Opens or closes the channel on `link`, according to both offers.
     void update_channel(net::monotonic_time now, link_id link);

@@ -1,7 +1,7 @@
 // The subscriptions of this node to one keyspace.
 //
 // The node keeps a copy of the watched objects in a store of their own, which a shard_watch for each shard fills. The
-// subscribers use the change_feed of that store. So they notice neither moves nor reloads, and get the same events on
+// subscribers use the change_feed of that store. So they notice no moves, and get the same events on
 // replicas and on other nodes. Use the client only on the loop's thread.
 #pragma once
 

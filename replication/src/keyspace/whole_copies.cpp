@@ -54,10 +54,10 @@ bool whole_copies::is_keeper(std::uint32_t shard, node_id node) const noexcept {
     if (found == rows_.end() || found->second.mark.step % 2 == 0) {
         return false;
     }
-    // A ban outlasts the node's return. A node that has left is dismissed without one.
+    // A ban outlasts the node's return. A node that has left is removed without one.
     const auto member = node_.members->rows().find(node);
     return member == node_.members->rows().end() ||
-           !(member->second.bans(found->second.mark.first_incarnation) || member->second.is_dismissed);
+           !(member->second.bans(found->second.mark.first_incarnation) || member->second.is_removed());
 }
 
 node_id whole_copies::find_keeper(std::uint32_t shard, node_id ignored) const noexcept {

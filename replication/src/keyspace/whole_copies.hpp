@@ -5,7 +5,7 @@
 //   if (record.find_keeper(shard) != 0) { ... }     // no copy of the shard may begin empty
 //
 // A copy is *whole* once it has been open, or was filled from a whole one. Its node is then a *keeper* of the shard. It
-// remains one, even if it loses the copy, until it has left the shard to another keeper, or is removed for good. The check
+// remains one, even if it loses the copy, until it has left the shard to another keeper, or is removed. The check
 // of that removal names the shards that it loses, and demands departure::with_loss (cluster/departure_rules.hpp). So a
 // shard without a keeper has never had a copy, or its loss was accepted. A node also withdraws its entry when it drops an
 // empty copy for another number of shards (placed_shards::claim), and when repair_directory() gives up part of a copy.

@@ -83,9 +83,8 @@ net::task<result<std::uint64_t>> departure_check::check(std::shared_ptr<const de
         co_return verdict;
     }
     if (!verdict.reason.empty()) {
-        node_.loop.log(net::log_level::warning, node_component,
-                       plan->kind == departure::with_loss ? "loss_accepted" : "data_awaits_node",
-                       verdict.reason, {{"node", node_.ordinary.self().node}, {"peer", plan->node}});
+        node_.loop.log(net::log_level::warning, node_component, "loss_accepted", verdict.reason,
+                       {{"node", node_.ordinary.self().node}, {"peer", plan->node}});
     }
     for (const auto& [node, found] : answers.value) {
         if (node_.ordinary.guard().is_valid_incarnation(found.incarnation)) {
@@ -215,7 +214,7 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
     if (const auto row = rows.find(query.node); row != rows.end()) {
         const codec::member& known = row->second;
         found.incarnation = std::max({found.incarnation, known.incarnation, known.first_incarnation,
-                                      known.is_dismissed ? known.ban : 0});
+                                      known.is_removed() ? known.ban : 0});
     }
     for (const auto& each : plans_) {
         if (const std::shared_ptr<const departure_plan> plan = each.lock()) {

@@ -77,7 +77,10 @@ struct health_query {
 [[gnu::cold]] bool report_refusal(shard& data, health_report& report) {
     object_store& objects = data.objects();
     try {
-        objects.check_memory();
+        // A probe is no write, and must not cause an early expiry.
+        if (objects.is_memory_full()) {
+            throw_error(errc::memory_full, objects.describe_full_memory());
+        }
         for (const auto& type : objects.types().all()) {
             objects.check_change(*type, {});
         }

@@ -364,8 +364,9 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
             return allowed;
         }
         if (with.exchange.is_leaving()) {
-            return result<>::rejected(errc::stopping,
-                                      "this node was told to leave: restart it to join again");
+            return result<>::rejected(
+                errc::stopping,
+                "this node was told to leave: restart it with an empty directory to join again");
         }
         if (!has_room_for(list, self)) {
             return result<>::rejected(
@@ -388,7 +389,7 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
     if (result<> allowed = lists.host().expect_no_ban(); !allowed) {
         co_return allowed;
     }
-    if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
+    if (!lists.is_leaving() && lists.current().number != 0 && lists.find_need().empty()) {
         // The node would refuse writes from now on, but could never save the list that ends its membership.
         if (!parts_->options.directory.empty()) {
             const std::string failure = co_await parts_->check_directory();
@@ -416,16 +417,18 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
         parts_->leaving = plan;
     }
     const parts::condition has_left = [&]() -> std::optional<result<std::uint64_t>> {
-        if (!lists.is_leaving()) {
-            return result<>::rejected(errc::invalid_request,
-                                      lists.current().number == 0
-                                          ? no_member_list
-                                          : "no other member can vote: add one with a disk first");
-        }
         if (lists.has_left()) {
-            result<std::uint64_t> left = result<std::uint64_t>::ok(lists.current().number);
-            left.reason = lists.has_left_with_last_disk() ? list_exchange::last_disk_warning : "";
-            return left;
+            return result<std::uint64_t>::ok(lists.current().number);
+        }
+        if (result<> allowed = lists.host().expect_no_ban(); !allowed) {
+            return allowed;
+        }
+        if (!lists.is_leaving()) {
+            const std::string_view need = lists.find_need();
+            return result<>::rejected(errc::invalid_request,
+                                      lists.current().number == 0 ? no_member_list
+                                      : need.empty() ? "the members have changed meanwhile: try again"
+                                                     : fmt::format("{}: add one with a disk first", need));
         }
         return std::nullopt;
     };
@@ -447,10 +450,7 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
                 ? no_member_list
                 : fmt::format("expected the id of a member, but node {} has never been one", node));
     }
-    if (!present->is_member() && kind == departure::for_now) {
-        co_return result<std::uint64_t>::ok(lists.current().number);
-    }
-    const codec::list_row removed = removing_row(*present, kind);
+    const std::uint64_t listing = removing_row(*present).listing;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     const auto plan = std::make_shared<const departure_plan>(departure_plan{node, kind, mode});
     for (;;) {
@@ -459,13 +459,12 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
         if (!checked) {
             co_return checked;
         }
-        const std::uint64_t ban = removed.is_dismissed ? checked.value : 0;
+        const std::uint64_t ban = checked.value;
         const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
             // A recovered list may lack the row. `wanted` is called only after this check. A higher listing shows that
             // the node was removed, and has joined again since.
             const codec::list_row* const now = find_row(lists.current(), node);
-            if (now == nullptr || (now->ban >= ban && std::pair(now->listing, now->is_dismissed) >=
-                                                          std::pair(removed.listing, removed.is_dismissed))) {
+            if (now == nullptr || (now->ban >= ban && now->listing >= listing)) {
                 return result<std::uint64_t>(checked, lists.current().number);
             }
             if (hash_members(lists.current()) != checked_members) {
@@ -474,7 +473,7 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
             return std::nullopt;
         };
         const std::function<codec::list_row()> wanted = [&] {
-            codec::list_row row = removing_row(*find_row(lists.current(), node), kind);
+            codec::list_row row = removing_row(*find_row(lists.current(), node));
             row.ban = ban;
             row.checked_members = checked_members;
             return row;

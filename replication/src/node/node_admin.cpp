@@ -88,15 +88,11 @@ bool node_admin::is_banned() const noexcept {
 }
 
 bool node_admin::is_fenced() const noexcept {
-    return node_.impl_->is_fenced() && !is_banned();
+    return node_.impl_->is_fenced() && !is_banned() && !node_.impl_->is_outdated();
 }
 
 bool node_admin::is_suspected(node_id node) const noexcept {
     return node_.impl_->is_suspected(node);
-}
-
-std::vector<node_id> node_admin::absent_members() const {
-    return node_.impl_->data().absences().absent();
 }
 
 bool node_admin::is_time_provisional() const noexcept {

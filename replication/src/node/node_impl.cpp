@@ -3,6 +3,7 @@
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
@@ -15,6 +16,7 @@
 #include "base/format_rules.hpp"
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
+#include "cluster/list_rules.hpp"
 #include "node/node_metrics.hpp"
 #include "telemetry/metric_names.hpp"
 #include "transport/admission.hpp"
@@ -89,7 +91,7 @@ namespace {
       clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
                [this] {
-                   return shard_.absences().needs_exclusion();
+                   return shard_.census().is_short();
                }}),
       stamp_(owner, options),
       log_(options.directory.empty()
@@ -288,9 +290,10 @@ net::task<> node_impl::recover() {
         co_await log_->erase_marks_of_others();
     }
     co_await stamp_.renew(&list_);
+    co_await take_rollback_mark();
     if (const std::optional<separation>& past = stamp_.separated()) {
         for (const auto& [node, listing] : past->former_members) {
-            members_.merge({.node = node, .listing = listing, .is_dismissed = true});
+            members_.merge({.node = node, .listing = listing});
         }
         separated_(past->former_disk);
         if (stamp_.is_copy()) {
@@ -310,7 +313,28 @@ net::task<> node_impl::recover() {
     shard_.life().set_has_data(shard_.disk()->is_filled());
     has_past_ = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
     if (has_past_) {
-        shard_.absences().await_unknown_nodes([this] { return named_nodes(); });
+        shard_.await_unknown_nodes([this] { return named_nodes(); });
+    }
+}
+
+[[gnu::cold]] net::task<> node_impl::take_rollback_mark() {
+    has_rollback_mark_ = co_await exists(rollback_mark(log_->directory()));
+    if (has_rollback_mark_) {
+        list_.closings().excuse();
+        placed_.excuse_restored();
+    }
+}
+
+[[gnu::cold]] net::task<> node_impl::drop_rollback_mark() {
+    // The mark must outlast a crash before the ledgers are saved, but must not excuse a later rollback, too.
+    while (list_.closings().is_excused() || list_.closings().promised().exists()) {
+        co_await net::sleep_for(std::chrono::seconds(1));
+    }
+    try {
+        co_await net::remove_file(rollback_mark(log_->directory()));
+        co_await net::sync_directory(log_->directory());
+    } catch (const std::system_error&) {
+        // The journal reports a failed disk, and the next start tries again.
     }
 }
 
@@ -322,6 +346,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->shard_.start(children);
     if (self->log_) {
         children.spawn(self->log_->run());
+    }
+    if (self->has_rollback_mark_) {
+        children.spawn(self->drop_rollback_mark());
     }
     children.spawn(self->rpc_.service()->run());
     children.spawn(self->run_mesh());
@@ -436,7 +463,7 @@ void node_impl::tick(std::optional<tick_group> only) {
         shard_work_.reset();
         raft_work_.reset();
     }
-    if (std::exchange(have_targets_changed_, false)) {
+    if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !is_banned_)) {
         mark_named_members();
         enforce_bans();
         is_review_due_ = is_review_due_ || list_.rows().at(self().node).may_lack_writes();
@@ -550,6 +577,10 @@ namespace {
 } // namespace
 
 void node_impl::received(session& from, const codec::received_frame& frame) {
+    if (shard_.closer().is_refused(protocol_host::link_of(from)) ||
+        (list_.is_outdated() && !from.peer().is_admin_client())) [[unlikely]] {
+        return;
+    }
     try {
         if (loop_.log_messages().enabled(net::log_level::trace)) {
             trace(from, frame);
@@ -802,10 +833,6 @@ void node_impl::begin_incarnation(std::uint64_t incarnation) {
     shard_.begin_incarnation(incarnation, [this] { mesh_.set_self(self()); });
 }
 
-void node_impl::renew_incarnation() {
-    begin_incarnation(std::max(self().incarnation + 1, incarnation_at(wall_us(loop_))));
-}
-
 void node_impl::set_fenced(bool is_fenced) {
     shard_.set_fenced(is_fenced);
     if (parts_.rooms != nullptr) {
@@ -907,7 +934,6 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
         return result<>::rejected(errc::invalid_request, fmt::format("node {} {}", plan.node, why));
     };
     const auto row = list_.rows().find(plan.node);
-    const bool is_for_now = plan.kind == departure::for_now;
     if (list_.number() != 0) {
         return refuse("cannot be forgotten, since the member list is Raft-managed: remove it from the list "
                       "(member_service::remove)");
@@ -916,17 +942,16 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
         return refuse("is running: stop it first");
     }
     // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
-    if (!list_.configured().empty() && plan.kind != departure::with_loss &&
-        (list_.is_listed(plan.node) || is_for_now)) {
+    if (!list_.configured().empty() && plan.kind != departure::with_loss && list_.is_listed(plan.node)) {
         return refuse(
             "cannot be forgotten in this way, since the members are configured: restart them without its "
-            "id, and then forget it for good");
+            "id, and then forget it");
     }
     // A node may appear in a peer's report before its row has arrived.
     if (row == list_.rows().end() && shard_.progress().peers().find(plan.node) == nullptr) {
         return refuse("has never been a member");
     }
-    if (is_for_now ? !list_.is_listed(plan.node) : list_.is_banned(plan.node)) {
+    if (list_.is_banned(plan.node)) {
         return refuse("is forgotten already");
     }
     return expect_no_ban();
@@ -943,16 +968,33 @@ net::task<result<>> node_impl::remove_member(departure_plan wanted, net::nanosec
     if (result<> allowed = checked ? expect_removable(wanted) : result<>(checked); !allowed) {
         co_return allowed;
     }
-    if (wanted.kind == departure::for_now) {
-        members_.remove_member(wanted.node, true);
-    } else {
-        members_.merge({.node = wanted.node, .ban = checked.value});
-    }
+    members_.merge({.node = wanted.node, .ban = checked.value});
     co_return result<>(checked);
 }
 
 result<> node_impl::expect_no_ban() const {
-    return is_banned_ ? result<>::rejected(errc::banned, describe_ban(self().node)) : result<>();
+    return is_banned_ ? result<>::rejected(is_outdated() ? errc::stale : errc::banned, describe_own_ban())
+                      : result<>();
+}
+
+std::string node_impl::describe_own_ban() const {
+    return is_outdated() ? describe_outdated(self().node) : describe_ban(self().node);
+}
+
+void node_impl::stay_out() {
+    is_banned_ = true;
+    if (!shard_.is_stopping()) {
+        shard_.suspend();
+    }
+    set_fenced(true);
+    shard_.objects().freeze(is_outdated() ? errc::stale : errc::banned);
+    if (is_outdated()) {
+        loop_.log(net::log_level::error, node_component, "data_outdated", describe_own_ban(),
+                  {{"node", self().node}});
+    } else {
+        loop_.log(net::log_level::error, node_component, "banned", describe_own_ban(),
+                  {{"node", self().node}});
+    }
 }
 
 void node_impl::exchange_bans(const session_peer& peer) {
@@ -967,7 +1009,8 @@ void node_impl::exchange_bans(const session_peer& peer) {
         members_.merge({.node = self().node, .ban = peer.receiver_ban});
     }
     if (is_banned_ || list_.is_banned(self().node)) {
-        throw handshake_refused(close_reason::banned, describe_ban(self().node));
+        throw handshake_refused(is_outdated() ? close_reason::outdated : close_reason::banned,
+                                describe_own_ban());
     }
     if (has_ban) {
         members_.merge(
@@ -987,6 +1030,9 @@ bool node_impl::relies_on_banned_peer() const {
 }
 
 void node_impl::enforce_bans() {
+    if (!is_banned_ && is_outdated()) {
+        stay_out();
+    }
     // An emptied node knows no bans. If it has loaded from a banned one, it must not pass that data on.
     if (!is_banned_ && relies_on_banned_peer()) {
         loop_.log(
@@ -1002,12 +1048,7 @@ void node_impl::enforce_bans() {
             overtake(ban);
             members_.merge({.node = self().node, .first_incarnation = self().incarnation});
         } else {
-            is_banned_ = true;
-            shard_.suspend();
-            set_fenced(true);
-            shard_.objects().freeze(errc::banned);
-            loop_.log(net::log_level::error, node_component, "banned", describe_ban(self().node),
-                      {{"node", self().node}});
+            stay_out();
         }
     }
     for (session* const each : mesh_.all()) {
@@ -1016,7 +1057,8 @@ void node_impl::enforce_bans() {
         if (row != list_.rows().end() && row->second.bans(peer.first_incarnation)) {
             mesh_.close(*each, close_reason::banned, describe_ban(peer.replica.node));
         } else if (is_banned_ && !peer.is_admin_client()) {
-            mesh_.close(*each, close_reason::banned, describe_ban(self().node));
+            mesh_.close(*each, is_outdated() ? close_reason::outdated : close_reason::banned,
+                        describe_own_ban());
         }
     }
 }
@@ -1074,6 +1116,12 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     if (list.number != 0) {
         list_.adopt(list);
         placed_.holders().adopt(list);
+        // The members have closed the incarnations of a node that has left, so its old data must not return.
+        const codec::list_row* const own = find_row(list, self().node);
+        if (own != nullptr && has_past_ && !source_->has_handed_over() &&
+            own->left_in >= list_.rows().at(self().node).first_incarnation) {
+            list_.merge({.node = self().node, .ban = own->left_in});
+        }
         members_changed();
         enforce_bans(); // at once, since a banned node must not ask to join again
     }
@@ -1101,7 +1149,7 @@ bool node_impl::has_weight(node_id refuser) const {
     }
     // The refusal of a node that was removed since has no weight.
     const auto row = list_.rows().find(refuser);
-    return row == list_.rows().end() || row->second.listing % 2 == 0;
+    return row == list_.rows().end() || !row->second.is_removed();
 }
 
 void node_impl::open_link(link_id link) {

@@ -78,7 +78,10 @@ public:
 
     [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
 
-    [[nodiscard]] bool is_banned() const noexcept { return is_banned_; }
+    [[nodiscard]] bool is_banned() const noexcept { return is_banned_ && !is_outdated(); }
+
+    /// True if this node has missed a closing. It then stays out like a banned one.
+    [[nodiscard]] bool is_outdated() const noexcept { return list_.is_outdated(); }
 
     [[nodiscard]] net::task<result<>> until_durable();
 
@@ -159,6 +162,9 @@ private:
 
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
+    /// Carries out accept_rollback().
+    [[nodiscard]] net::task<> take_rollback_mark();
+    [[nodiscard]] net::task<> drop_rollback_mark();
     /// Verifies the backup of a node without a directory.
     [[nodiscard]] net::task<> prepare_restore();
     /// Throws when the node is stopped, unless it has accepted writes, which it must live to hand over.
@@ -246,6 +252,9 @@ private:
     void exchange_bans(const session_peer& peer);
     /// Closes the links of banned nodes. If this node is banned, it stops working.
     void enforce_bans();
+    /// Stops serving and writing for good, since this node is banned or outdated.
+    void stay_out();
+    [[nodiscard]] std::string describe_own_ban() const;
     [[nodiscard]] bool relies_on_banned_peer() const;
     /// Keeps codec::member::may_lack_writes() of this node up to date. Precondition: the node has loaded.
     void review_own_copy();
@@ -326,8 +335,6 @@ private:
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override { return protocols_.has_unsent(); }
 
-    void renew_incarnation() override;
-
     /// Returns the number of other nodes that this node dials. An address that has never answered counts as one node.
     [[nodiscard]] std::size_t named_nodes() const;
     void record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept;
@@ -389,6 +396,7 @@ private:
     upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
+    bool has_rollback_mark_ = false;
     /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
     std::uint64_t opened_us_ = 0;
     std::map<node_id, std::uint64_t> loaded_from_;

@@ -81,9 +81,6 @@ using telemetry::metric_writer;
     transfers.add({{"direction", "in"}}, counted.transfers_joined);
     out.counter("phoenix_delta_published_objects_total", "Objects whose whole state was sent in a batch.")
         .add(counted.objects_published);
-    out.counter("phoenix_delta_stale_handovers_total",
-                "Transfers and objects that this node sent or accepted while stale.")
-        .add(counted.stale_handovers);
     out.counter("phoenix_delta_refused_timestamps_total", "Received timestamps that were too far ahead.")
         .add(counted.stamps_refused);
 }
@@ -116,15 +113,19 @@ using telemetry::metric_writer;
     }
     out.gauge("phoenix_gc_absent_members", "Unreachable members that expiry and garbage collection wait for.")
         .add(status.absent.size());
-    out.gauge("phoenix_gc_excluded_members", "Unreachable members without which a majority goes on.")
-        .add(status.excluded.size());
     out.counter("phoenix_gc_collected_objects_total", "Removed objects that were collected.")
         .add(status.collected_objects);
     out.counter("phoenix_gc_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);
-    out.counter("phoenix_gc_reloads_total", "Times that this node reloaded because it was stale.")
-        .add(status.reloads);
+    out.counter("phoenix_gc_early_collections_total",
+                "Times that tombstones were dropped without an absent member.")
+        .add(status.early_collections);
+    out.counter("phoenix_gc_early_expirations_total",
+                "Expired objects that were removed without an absent member, to make room for a write.")
+        .add(status.early_expirations);
+    out.counter("phoenix_gc_late_renewals_total", "Renewals that arrived after their object had expired.")
+        .add(status.late_renewals);
 }
 
 [[gnu::cold]] void write_durability(metric_writer& out, const durability_status& status) {
@@ -156,7 +157,6 @@ using telemetry::metric_writer;
     }
     const auxiliary_memory& others = status.memory.auxiliary;
     used.add({{"buffer", "shard_logs"}}, others.shard_logs);
-    used.add({{"buffer", "unsent"}}, others.unsent);
     used.add({{"buffer", "transfers"}}, others.transfers);
     used.add({{"buffer", "raft_logs"}}, others.raft_logs);
     used.add({{"buffer", "views"}}, others.views);

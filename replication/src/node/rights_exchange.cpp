@@ -192,8 +192,6 @@ result<> rights_exchange::describe_timeout(const request& wanted, std::set<node_
             unreachable.insert(node);
         }
     }
-    unreachable.insert(data.progress().members().find_skipped());
-    unreachable.erase(node_id());
     unreachable.erase(data_.self().node);
     if (unreachable.empty()) {
         return result<>::rejected(

@@ -22,6 +22,10 @@ bool unstable::is_memory_short(node& owner) {
     return owner.impl_->data().census().is_short();
 }
 
+std::uint64_t unstable::expiry_time(node& owner) {
+    return owner.impl_->data().expiry_time();
+}
+
 net::monotonic_time unstable::hurry_stable_time(node& owner) {
     return owner.impl_->data().hurry_times();
 }

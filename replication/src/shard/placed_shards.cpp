@@ -32,7 +32,6 @@ placed_shard::placed_shard(placed_shards& owner, std::uint64_t incarnation, cons
     exchange.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &data.guard()));
     data.set_pacer(owner.pacer_);
     data.census().report_to(owner.node_.ordinary.census());
-    data.absences().follow(owner.node_.ordinary.absences());
     data.publish_capabilities();
 }
 
@@ -128,6 +127,12 @@ void placed_shards::members_changed() {
     for (const auto& [id, each] : unclaimed_) {
         each->data.members_changed();
         each->data.disk()->tick();
+    }
+}
+
+void placed_shards::excuse_restored() noexcept {
+    for (const auto& [id, each] : unclaimed_) {
+        each->list.closings().excuse();
     }
 }
 

@@ -58,8 +58,6 @@ private:
         return host_ != nullptr && host_->has_unsent_frames();
     }
 
-    void renew_incarnation() override { host_->renew_incarnation(); }
-
     placed_shards& owner_;
     const std::string name_;
     shard_host* host_ = nullptr;
@@ -109,6 +107,9 @@ public:
     [[nodiscard]] std::vector<std::unique_ptr<placed_shard>> claim(std::uint64_t space, std::uint32_t shards);
     /// Must be called when the node's members or formats have changed.
     void members_changed();
+
+    /// Calls closing_ledger::excuse() for the restored copies.
+    void excuse_restored() noexcept;
     /// Names an unclaimed copy that has objects; empty if there is none.
     [[nodiscard]] std::string find_unclaimed() const;
 

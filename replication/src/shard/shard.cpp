@@ -13,16 +13,10 @@
 #include <functional>
 #include <limits>
 #include <memory>
+#include <set>
 #include <utility>
 
 namespace phoenix::replication::detail {
-
-namespace {
-
-/// The changes that a placed shard may always keep until they are on the disks of the other copies, in bytes.
-constexpr std::size_t unsynced_share_min = 32UL * 1024;
-
-} // namespace
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work),
@@ -43,7 +37,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
-    delta_.set_memory_check([this] { return census().is_short(); });
+    closer().set_may_miss_members([this] { return may_miss_members(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
          [this](const stored_object& object) {
@@ -52,18 +46,6 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     if (given.log != nullptr) {
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
-        // Changes wait for other disks only within the shard's share of the bound, or one full disk would fill the logs of
-        // all shards.
-        delta_.rejoin().unsent().await_disks([this, shards = std::max(options.id.shards, 1U)](
-                                                 node_id node, const crdt::replica_id& origin) {
-            const std::size_t bound = absences().pinned_bytes_max();
-            // After a partition, the data alone can exceed the limit. Nothing else may.
-            const bool is_full = census().memory_max() != 0 && census().used_bytes() > census().memory_max();
-            const std::size_t share = std::max(is_full ? 0 : bound / shards, unsynced_share_min);
-            return bound != 0 && delta_.log().bytes() + delta_.rejoin().unsent().bytes() > share
-                       ? std::numeric_limits<std::uint64_t>::max()
-                       : durable_.last_durable_at(node, origin);
-        });
         gc_.set_disk(*disk_);
     }
     // The host of a placed shard has evidence of its own.
@@ -84,14 +66,40 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
               name_ + ": " + text, fields);
 }
 
+bool shard::may_miss_members() const {
+    if (progress().has_unknown_members()) {
+        return true;
+    }
+    const member_list& members = members_.list();
+    if (!members.is_cluster() || !members.configured().empty()) {
+        return false;
+    }
+    std::set<node_id> dialled;
+    std::size_t unknown = 0;
+    for (const named_peer& each : host_.expected_peers()) {
+        if (each.node == 0) {
+            ++unknown;
+        } else {
+            dialled.insert(each.node);
+        }
+    }
+    if (dialled.size() + unknown + 1 < members.rows().size()) {
+        // Some members dial this node, so further ones may. Restarts may have wiped out their rows before any closing.
+        return !members.closings().completed().exists() && !members.closings().ended().empty() &&
+               loop_.now() < net::later(created_, absent_after);
+    }
+    // Nodes that have opened without their peers may all have lost their memory of the members.
+    return lenient_starts_ > 0 && dialled.size() + unknown >= members.rows().size() &&
+           !gc_.census().is_above_bound();
+}
+
 // --- Running.
 
 std::vector<protocol*> shard::protocols() {
-    // - The watermarks precede the replicator, whose acks make a peer conclude that it has heard of all watermarks. In
-    //   the other order, a stale peer could take itself for current, and publish removed data.
+    // - The closings come first, since a peer must judge this node before it takes any of its data.
     // - The barriers follow the replicator, because a row waits for the batches of the last ack before it.
     // - Collection comes last, so that it sees the barriers that have passed in this tick.
-    return {&delta_.rejoin().marks(), &delta_, &repair_, &durable_, &barriers_, &gc_};
+    return {&closer(), &delta_, &repair_, &durable_, &barriers_, &gc_};
 }
 
 void shard::start(net::scope& children) {
@@ -148,7 +156,6 @@ void shard::notify(bool has_sent) {
 }
 
 void shard::advance() {
-    advance_reload();
     advance_life();
     writes_.update();
     reads_.update();
@@ -208,7 +215,7 @@ void shard::set_memory_shares(const shard_options& options) {
 
 net::monotonic_time shard::hurry_times() {
     const net::nanoseconds pause = census().hurried_pause();
-    if (!delta_.acks().hurry_times(loop_.now(), pause)) {
+    if (!gc_.expiry().hurry(loop_.now())) {
         return net::no_deadline;
     }
     work_.set();
@@ -231,7 +238,7 @@ bool shard::is_collection_paused() const noexcept {
 // --- Loading and stopping.
 
 net::task<> shard::caught_up() {
-    // Check again after waking up: the node may have begun a reload before this task resumed.
+    // Check again after waking up: the shard may have been suspended before this task resumed.
     do {
         co_await has_loaded_.wait();
     } while (!has_loaded_.is_set());
@@ -270,15 +277,6 @@ void shard::advance_life() {
         return life_.hold();
     }
     life_.release(loop_.now());
-    if (life_.awaits_leftovers() && delta_.rejoin().try_publish_leftovers(loop_.now())) {
-        life_.leftovers_published();
-        delta_.request_acks();
-        work_.set();
-    }
-    if (delta_.rejoin().is_stale()) {
-        // The peers send a stale node nothing before it has dropped its state.
-        life_.record_progress(0);
-    }
     if (!life_.take_turn(loop_.now())) {
         return;
     }
@@ -365,10 +363,12 @@ void shard::end_loading() {
 void shard::begin_stop() {
     freeze();
     delta_.close_batch(loop_.now());
-    const bool has_leftovers = !disk_ && !delta_.rejoin().try_publish_leftovers(loop_.now());
+    if (!disk_) {
+        delta_.rejoin().publish_leftovers(loop_.now());
+    }
     delta_.request_acks();
-    life_.stop(loop_.now(), has_leftovers);
-    if (!disk_ && !has_leftovers) {
+    life_.stop(loop_.now());
+    if (!disk_) {
         // A peer that stops, too, may close its link before the handover ends.
         is_handed_over_ = std::ranges::any_of(progress().links(), [this](const auto& each) {
             return durable_.is_durable_at(each.second.peer, delta_.joined());
@@ -395,8 +395,7 @@ void shard::end_stopping() {
                (!disk_ && durable_.is_durable_at(link.peer, delta_.joined()));
     };
     is_handed_over_ = is_handed_over_ || stopping.is_delivered() ||
-                      (!stopping.has_leftovers() &&
-                       handover::undelivered(progress(), delta_.joined(), {}, keeps_data) == 0);
+                      handover::undelivered(progress(), delta_.joined(), {}, keeps_data) == 0;
     is_over_.set();
 }
 
@@ -424,7 +423,7 @@ batch_vector shard::writes_so_far() {
 [[gnu::cold]] bool shard::loses_writes() const {
     const handover* const stopping = life_.find_handover();
     return stopping != nullptr && !is_handed_over_ && !is_cache_ &&
-           (stopping->has_leftovers() || would_lose(delta_.joined(), [](node_id) { return true; }));
+           would_lose(delta_.joined(), [](node_id) { return true; });
 }
 
 net::task<> shard::until_handed_over() {
@@ -441,48 +440,6 @@ void shard::close() noexcept {
     freeze();
 }
 
-// --- Reloading.
-
-void shard::advance_reload() {
-    rejoiner& rejoin = delta_.rejoin();
-    if (const peer_link* const source = rejoin.detect_staleness(loop_.now())) {
-        has_loaded_.reset();
-        life_.load_again(loop_.now());
-        work_.set();
-        log(net::log_level::warning, "stale",
-            fmt::format("node {} has collected removals that this node has missed: this node hands over "
-                        "its changes, and then {}",
-                        source->peer.node,
-                        is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
-            {{"node", self().node}, {"peer", source->peer.node}});
-    }
-    // A process that was fenced by a newer one with the same node id keeps its state: a new incarnation would
-    // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
-    // batches that the node had when writing began.
-    if (rejoin.is_stale() && rejoin.hand_over(loop_.now()) && !is_fenced_ &&
-        !(disk_ && disk_->is_writing_snapshot())) {
-        reload();
-    }
-}
-
-void shard::reload() {
-    PHOENIX_ASSERT(!delta_.has_open_batch() && !delta_.is_receiving_transfer(),
-                   "no change is missing from the handover", objects_.pending());
-    // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
-    life_.load_again(loop_.now());
-    // A shard without its state cannot continue the batch numbers of its incarnation.
-    host_.renew_incarnation();
-    tokens_.remember_state();
-    delta_.drop_state();
-    life_.set_has_data(!members_.list().is_cluster());
-    ++reloads_;
-    work_.set();
-    log(net::log_level::info, "reloading",
-        fmt::format("a peer has all changes of this node: loading again in incarnation {}",
-                    self().incarnation),
-        {{"node", self().node}, {"incarnation", self().incarnation}});
-}
-
 // --- Identity and admission of writes.
 
 std::uint64_t shard::highest_incarnation(node_id node) const {
@@ -496,6 +453,12 @@ std::uint64_t shard::highest_incarnation(node_id node) const {
     if (const auto row = rows.find(node);
         node == self().node && row != rows.end() && row->second.incarnation > self().incarnation) {
         highest = std::max(highest, row->second.incarnation);
+    }
+    // A closed incarnation may stem from a backup, and have neither a row nor batches.
+    for (const crdt::dot_vector::entry& each : members_.list().closings().completed().ended) {
+        if (each.replica.node == node) {
+            highest = std::max(highest, each.replica.incarnation + 1);
+        }
     }
     // Even if an incarnation never had a link to this node, its batches may have arrived through other nodes.
     for (const auto& [origin, number] : delta_.joined()) {
@@ -546,14 +509,8 @@ void shard::set_fenced(bool is_fenced) noexcept {
 std::optional<batch_vector> shard::refuse_writes() {
     refuses_writes_ = true;
     freeze();
-    const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();
-    if (is_reloading || (disk_ && disk_->needs_restart())) {
-        return std::nullopt;
-    }
     delta_.close_batch(loop_.now());
-    if (!delta_.rejoin().try_publish_leftovers(loop_.now())) {
-        return std::nullopt;
-    }
+    delta_.rejoin().publish_leftovers(loop_.now());
     await_reports();
     return delta_.joined();
 }
@@ -571,7 +528,6 @@ void shard::accept_writes() noexcept {
 }
 
 acknowledgements shard::depart(departure_state& state) {
-    // After a reload, the batches are those of the peers.
     if (!state.owed || state.poll.self != self()) {
         state = {};
         state.owed = refuse_writes();
@@ -696,9 +652,7 @@ void shard::sum_up(convergence_status& result) const {
 }
 
 gc_status shard::collection() const {
-    gc_status result = gc_.status(loop_.now());
-    result.reloads = reloads_;
-    return result;
+    return gc_.status(loop_.now());
 }
 
 std::vector<logged_update> shard::recent_updates(std::size_t count) const {

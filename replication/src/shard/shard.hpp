@@ -85,8 +85,6 @@ public:
 
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
-    /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
-    virtual void renew_incarnation() = 0;
 };
 
 class shard final : private change_observer {
@@ -120,7 +118,7 @@ public:
     void before_tick();
     /// Calls the subscribers. `has_sent` is true if the tick has produced frames that they must not delay.
     void notify(bool has_sent);
-    /// Ends a tick: continues loading, reloading or stopping, and wakes the tasks that wait for a consistency level.
+    /// Ends a tick: continues loading or stopping, and wakes the tasks that wait for a consistency level.
     void advance();
     /// Must be called after each frame that a protocol has accepted.
     void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
@@ -142,7 +140,15 @@ public:
     /// See ack_exchange::request_times().
     void request_times(net::monotonic_time now) { delta_.acks().request_times(now); }
 
-    /// See ack_exchange::hurry_times(). Returns the time for the next call, or net::no_deadline if that has failed.
+    /// See expiry_sweeper::due_time().
+    [[nodiscard]] std::uint64_t expiry_time() const { return gc_.expiry().due_time(); }
+
+    /// See garbage_collector::await_unknown_nodes().
+    void await_unknown_nodes(std::function<std::size_t()> named_nodes) {
+        gc_.await_unknown_nodes(std::move(named_nodes));
+    }
+
+    /// Makes expiry_time() advance soon. Returns the time for the next call, or net::no_deadline if that has failed.
     [[nodiscard]] net::monotonic_time hurry_times();
 
     /// Keeps all garbage until this time, which replaces the earlier one of the same node.
@@ -161,7 +167,7 @@ public:
     /// False while the objects may be incomplete or outdated. The ordinary shard then serves no clients. For a placed
     /// shard, shard_replica::serves() decides that.
     [[nodiscard]] bool is_current() const noexcept {
-        return progress().has_opened() && !is_loading() && !delta_.rejoin().is_stale() && !is_fenced_;
+        return progress().has_opened() && !is_loading() && !is_fenced_;
     }
 
     /// See node_admin::loading_obstacle().
@@ -188,7 +194,10 @@ public:
     [[nodiscard]] bool has_peer_with_disk() const;
 
     /// The loss of a cache is no loss of writes.
-    void set_cache(bool is_cache) noexcept { is_cache_ = is_cache; }
+    void set_cache(bool is_cache) noexcept {
+        is_cache_ = is_cache;
+        members_.list().closings().set_cache(is_cache);
+    }
 
     /// Refuses further writes, and wakes all tasks that wait for the shard.
     void close() noexcept;
@@ -262,6 +271,9 @@ public:
 
     [[nodiscard]] const replicator& delta() const noexcept { return delta_; }
 
+    /// See batch_builder::announce_restored().
+    void announce_restored(const crdt::dot_vector& dots) { delta_.announce_restored(loop_.now(), dots); }
+
     [[nodiscard]] const ack_exchange& progress() const noexcept { return delta_.acks(); }
 
     [[nodiscard]] ack_guard& guard() noexcept { return delta_.acks().guard(); }
@@ -272,7 +284,7 @@ public:
 
     [[nodiscard]] barriers& rounds() noexcept { return barriers_; }
 
-    [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
+    [[nodiscard]] closings& closer() noexcept { return gc_.closer(); }
 
     [[nodiscard]] memory_census& census() noexcept { return gc_.census(); }
 
@@ -310,6 +322,9 @@ private:
     /// A node has many placed shards, which load and stop routinely. So for these, the level `info` becomes `debug`.
     void log(net::log_level level, std::string_view key, const std::string& text,
              std::initializer_list<net::log_field> fields) const;
+    /// True if there are signs of a member that this node has not heard of. A closing would lock it out.
+    [[nodiscard]] bool may_miss_members() const;
+
     [[nodiscard]] bool is_collection_paused() const noexcept;
     void freeze() noexcept;
     void advance_life();
@@ -328,10 +343,6 @@ private:
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
     void record_loading_progress(link_id from, node_id peer, codec::frame_kind kind);
     void log_skipped_types(const crdt::replica_id& sender);
-    /// Takes the steps of a stale shard (rejoin/rejoiner.hpp).
-    void advance_reload();
-    void reload();
-
     void changed_locally(const stored_object& object) noexcept override;
 
     void changed_remotely(const stored_object& /*object*/) noexcept override { own_work_.set(); }
@@ -344,6 +355,7 @@ private:
     shard_host& host_;
     const shard_id id_;
     const std::string name_;
+    const net::monotonic_time created_ = loop_.now();
     /// See pause_collection().
     std::map<node_id, net::monotonic_time> collection_pauses_;
     object_store objects_;
@@ -371,7 +383,6 @@ private:
     net::event is_over_;
     /// The size of object_store::skipped_types() at the last call of publish_capabilities().
     std::size_t skipped_types_ = 0;
-    std::uint64_t reloads_ = 0;
     std::uint64_t lenient_starts_ = 0;
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
     /// tick of their own.

@@ -29,6 +29,10 @@ std::string damage_mark(const std::string& directory) {
     return directory + "/damaged";
 }
 
+std::string rollback_mark(const std::string& directory) {
+    return directory + "/rollback-accepted";
+}
+
 net::task<bool> exists(std::string path) {
     try {
         const net::file found = co_await net::file::open(std::move(path));

@@ -50,6 +50,8 @@ std::string to_string(close_reason reason) {
         return "unequal limits";
     case close_reason::other_backup:
         return "not from the same backup";
+    case close_reason::outdated:
+        return "outdated data";
     }
     return "unknown reason";
 }

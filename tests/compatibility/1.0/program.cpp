@@ -24,7 +24,6 @@
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/flag.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>

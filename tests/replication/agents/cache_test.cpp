@@ -365,6 +365,8 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.put(1, key, "lost", 0s, 100ms).starts_with("rejected"));
 
+    // Only a new process can take the place of a removed one.
+    lab.restart(lab.at(1));
     lab.world.rejoin(lab.machine(1));
     lab.await([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; }, 30s);
     BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "ok");

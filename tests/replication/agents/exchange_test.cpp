@@ -241,7 +241,7 @@ BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_long
     here.world.run_for(60s);
     const auto forget = [&](node_id gone) {
         return here.await(
-            one.site, one->self.admin().remove_member(gone, departure::for_now, 1s, removal_mode::forced));
+            one.site, one->self.admin().remove_member(gone, departure::with_loss, 1s, removal_mode::forced));
     };
     BOOST_TEST_REQUIRE(forget(2).is_ok());
     here.world.run_for(1ms);

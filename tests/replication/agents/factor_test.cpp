@@ -405,7 +405,7 @@ BOOST_FIXTURE_TEST_CASE(the_tasks_of_a_field_may_outlive_its_agent, factor_lab) 
 /// replicas[1] collects its tombstones long before replicas[0] does.
 struct collecting_lab : factor_lab {
     collecting_lab() {
-        // Only the replica with the lowest id drops the resets of counters.
+        // The replica with the lowest id runs the closings.
         std::ranges::sort(replicas, std::greater<>());
         at(replicas[1]).options.tuning.gc = {.interval = 10ms, .search_interval = 10ms};
         restart(at(replicas[1]), net::sim::ending::lost_power);
@@ -423,6 +423,44 @@ BOOST_FIXTURE_TEST_CASE(a_late_delta_does_not_bring_back_collected_increments, c
     });
     for (const node_id id : replicas) {
         BOOST_TEST(value_of(id, on(id).visits.read(all)).value() == 2);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_replica_announces_no_dot_that_it_has_lent_until_the_write_arrives_or_is_overdue) {
+    for (const net::nanoseconds delay : {100ms, 700ms}) {
+        factor_lab lab;
+        const node_id lender = lab.replicas[0];
+        const object_store& store = testing::store_of(lab.on(lender).sizes);
+        const auto has_announced_all = [&] {
+            return store.joined_dots()->at(store.self()) == store.dots().last;
+        };
+        testing::cut(lab.node(lab.user), lab.replicas[1]);
+        lab.world.run_for(10ms);
+        int calls = 0;
+        const auto grow = [&](int& size) {
+            ++size;
+            if (++calls == 1) {
+                lab.world.clog(lab.machine(lab.user), lab.machine(lender));
+            }
+        };
+        const auto& status = lab.begin(
+            lab.user, lab.on(lab.user).sizes.update([&](auto sizes) { sizes.update("tea", grow); }));
+        lab.await([&] { return calls == 1; });
+
+        // Other cells of the shard use the same dots meanwhile.
+        lab.apply(lender, lab.on(lender).tags.update(adding("brief")));
+        lab.apply(lender, lab.on(lender).tags.remove());
+        lab.world.run_for(delay);
+        BOOST_TEST(has_announced_all() == (delay > 500ms));
+        lab.world.unclog(lab.machine(lab.user), lab.machine(lender));
+        lab.await([&] { return status.has_value(); });
+        BOOST_TEST(to_string(*status) == "ok");
+        BOOST_TEST(calls == (delay > 500ms ? 2 : 1));
+
+        lab.world.run_for(10s);
+        BOOST_TEST(has_announced_all());
+        BOOST_TEST(*lab.value_of(lab.replicas[1], lab.on(lab.replicas[1]).sizes.read()).find("tea") == 1);
+        BOOST_TEST(lab.copies() == 2U);
     }
 }
 

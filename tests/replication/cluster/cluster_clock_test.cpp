@@ -1,6 +1,6 @@
 // The cluster time under drift, suspension and wrong frames. tests/replication/node has the tests with restarts.
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 
 #include "../shared_types.hpp"
 #include "cluster/clock_exchange.hpp"
@@ -23,7 +23,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using codec::clock_standing;
-using visits = crdt::expiring<crdt::folding_counter>;
+using visits = crdt::expiring<crdt::resettable_counter>;
 
 constexpr std::uint64_t first_us = 1'700'000'000'000'000;
 constexpr std::uint64_t hour_us = 3'600'000'000;
@@ -279,7 +279,7 @@ BOOST_AUTO_TEST_CASE(the_address_of_a_removed_member_does_not_keep_the_time_prov
             added.list.merge({.node = id, .incarnation = 1, .is_named = true});
             added.list.merge({.node = other, .incarnation = 1, .is_named = true});
             added.list.merge({.node = 3, .incarnation = 1, .is_named = was_dialled});
-            BOOST_TEST_REQUIRE(added.list.remove_member(3, true));
+            BOOST_TEST_REQUIRE(added.list.remove_member(3));
             added.clocks.link_up(added.now, link_id{other}, {.replica = {node_id(other), 1}});
         }
         survivors[2].wall_us += hour_us;

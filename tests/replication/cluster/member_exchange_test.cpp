@@ -66,15 +66,17 @@ BOOST_AUTO_TEST_CASE(linked_nodes_end_up_with_the_same_member_list) {
     BOOST_TEST((first.members.rows() == second.members.rows()));
 }
 
-BOOST_AUTO_TEST_CASE(one_wrong_row_cannot_exhaust_the_exclusions_of_a_member) {
+BOOST_AUTO_TEST_CASE(a_ban_counts_only_in_the_row_of_a_removed_node_and_then_outlasts_its_link) {
     member_lab first(1);
     first.link(2);
-    codec::member wrong = row(3);
-    wrong.exclusion = codec::member::exclusion_max;
-    first.receive({{wrong}});
-    BOOST_TEST(first.members.is_awaited(3));
-    first.members.exclude(3);
-    BOOST_TEST(!first.members.is_awaited(3));
+    first.link(3);
+    codec::member banned = row(3);
+    banned.ban = 1;
+    first.receive({{banned}});
+    BOOST_TEST((first.members.is_listed(3) && !first.members.is_banned(3)));
+    banned.listing = 1;
+    first.receive({{banned}});
+    BOOST_TEST((!first.members.is_listed(3) && first.members.is_banned(3)));
 }
 
 BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
@@ -171,18 +173,6 @@ BOOST_AUTO_TEST_CASE(rows_with_impossible_values_are_refused) {
         BOOST_CHECK_THROW(node.receive({{each}}), std::system_error);
         BOOST_TEST(!node.members.rows().contains(3));
     }
-}
-
-BOOST_AUTO_TEST_CASE(uncovered_batches_of_an_impossible_incarnation_are_refused) {
-    member_lab node(1);
-    node.link(2);
-    codec::member wrong = row(3);
-    wrong.uncovered = {{{3, ~std::uint64_t{0}}, 1}};
-    BOOST_CHECK_THROW(node.receive({{wrong}}), std::system_error);
-    BOOST_TEST(!node.members.rows().contains(3));
-
-    wrong.uncovered = {{{3, 1}, 1}};
-    BOOST_CHECK_NO_THROW(node.receive({{wrong}}));
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_cannot_make_a_row_grow_without_bound) {

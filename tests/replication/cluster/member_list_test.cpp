@@ -76,22 +76,6 @@ BOOST_AUTO_TEST_CASE(skipped_changes_make_a_node_incomplete_only_for_peers_that_
     BOOST_TEST(members.has_all_for(2, 1));
 }
 
-BOOST_AUTO_TEST_CASE(the_uncovered_batches_of_the_latest_incarnations_outlive_a_restart) {
-    member_list members(1, {});
-    members.merge(row(2, {5}));
-    members.add_uncovered({3, 1}, 7);
-    BOOST_TEST(!members.rows().contains(3));
-    crdt::version_vector joined;
-    for (std::uint64_t life = 1; life <= 10; ++life) {
-        members.add_uncovered({2, life}, 7);
-        members.add_uncovered({2, life}, 6);
-        joined.advance({2, life}, life % 2 == 0 ? 7 : 6);
-    }
-    members.merge({.node = 2, .incarnation = 11});
-    const std::vector<crdt::replica_id> missing{{2, 3}, {2, 5}, {2, 7}, {2, 9}};
-    BOOST_TEST((members.find_uncovered(joined) == missing));
-}
-
 BOOST_AUTO_TEST_CASE(rows_in_any_order_give_equal_lists) {
     std::mt19937_64 random(7);
     const auto below = [&](std::uint64_t end) {

@@ -93,14 +93,18 @@ private:
         for (const T& each : replicas_) {
             stable.join(each);
         }
+        T written;
         for (std::size_t index = 0; index < replicas_.size(); ++index) {
             deliver(index, stable);
             crdt::compact(replicas_[index], stable);
             if constexpr (crdt::collectable<T>) {
-                replicas_[index].collect(stable, writer(index));
+                written.join(crdt::collect(replicas_[index], stable, writer(index)));
             }
             BOOST_REQUIRE(crdt::diff_between(stable, replicas_[index]).empty());
             shadows_[index].state = replicas_[index];
+        }
+        for (std::size_t index = 0; index < replicas_.size(); ++index) {
+            deliver(index, written);
         }
         deltas_.clear();
     }

@@ -42,7 +42,7 @@ public:
         // A fold needs the shares of two former incarnations.
         restart_last();
         restart_last();
-        wait_for("a folded counter", [&] { return at(3)->status().gc.folded_objects > 0; });
+        wait_for("a folded counter", [&] { return at(1)->status().gc.folded_objects > 0; });
         write(6);
         corrupt();
         write(6);

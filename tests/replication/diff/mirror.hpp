@@ -16,6 +16,7 @@
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/record.hpp>
@@ -63,10 +64,10 @@ using site = crdt::or_map<std::string, crdt::composite_store<page>>;
 
 using all_types =
     std::tuple<counter, set<std::string>, value<std::string>, map<std::string, std::string>,
-               crdt::grow_counter, crdt::pn_counter, crdt::resettable_counter, crdt::folding_counter,
-               crdt::bounded_counter<5>, crdt::or_set<std::string>, crdt::rw_set<std::string>,
-               crdt::grow_set<std::string>, crdt::two_phase_set<std::string>, crdt::enable_wins_flag,
-               crdt::disable_wins_flag, crdt::causal_register<std::string>, crdt::mv_register<std::string>,
+               crdt::grow_counter, crdt::pn_counter, crdt::resettable_counter, crdt::bounded_counter<5>,
+               crdt::or_set<std::string>, crdt::rw_set<std::string>, crdt::grow_set<std::string>,
+               crdt::two_phase_set<std::string>, crdt::enable_wins_flag, crdt::disable_wins_flag,
+               crdt::causal_register<std::string>, crdt::mv_register<std::string>,
                crdt::lww_register<std::string>, crdt::max_register<std::string>,
                crdt::lww_map<std::string, std::string>, site, crdt::composite<page>, crdt::record<post>,
                crdt::sequence<char>, crdt::append_log<std::string>, crdt::pure_set<std::string>,

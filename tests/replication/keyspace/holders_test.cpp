@@ -43,7 +43,7 @@ net::task<> write_after_turns(placed_counters* through, int turns, int* written)
 
 net::task<> read_held_key(placed_counters* through, std::string key, consistency_level level,
                           held_answers* to) {
-    const auto read = co_await through->space.read<crdt::folding_counter>(key, call_options(level, 2s));
+    const auto read = co_await through->space.read<crdt::resettable_counter>(key, call_options(level, 2s));
     ++(!read ? to->failed : read.value.value() != 0 ? to->found : to->missing);
     to->error = read ? to->error : read.reason;
 }
@@ -140,21 +140,19 @@ BOOST_AUTO_TEST_CASE(a_cache_serves_shards_whose_replicas_are_all_down_and_gives
     }
 }
 
-BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
+BOOST_AUTO_TEST_CASE(absent_nodes_stay_holders_until_their_loss_is_accepted) {
     for (const bool uses_raft : {true, false}) {
         BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
         holders_lab here(5, 2, uses_raft);
         BOOST_TEST_REQUIRE(here.write_all() == held_keys);
         here.switch_off({4, 5});
         for (const node_id gone : {4, 5}) {
-            BOOST_TEST_REQUIRE(here.remove(1, gone, departure::for_now).is_ok());
+            BOOST_TEST(is_outcome(here.remove(1, gone, departure::for_good), rejected, "may lose all data"));
         }
         here.world.run_for(10s);
-        // The shards that had one of their two copies on these nodes have recovered.
-        const held_answers during = here.read_all(1, consistency_level::majority);
+        const held_answers during = here.read_all(1, consistency_level::local);
         BOOST_TEST(during.missing == 0);
         BOOST_TEST(during.failed > 0);
-        BOOST_TEST(here.status(1).degraded == here.status(1).unavailable);
 
         for (const node_id gone : {4, 5}) {
             BOOST_TEST_REQUIRE(here.remove(1, gone, departure::with_loss).is_ok());
@@ -227,19 +225,26 @@ BOOST_AUTO_TEST_CASE(a_write_that_waits_for_its_copy_to_confirm_is_answered_as_s
     }
 }
 
-BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_with_a_current_record) {
+BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_once_these_are_no_holders) {
     using namespace detail;
     const witness newcomer{.node = 3, .heard = answer::closed, .is_holder = true};
     const witness survivor{1, standing::confirming, answer::open, true};
     const witness absent{2, standing::confirming, answer::none, true};
-    witness removed = absent;
-    removed.is_removed = true;
-    witness returned = survivor;
-    returned.was_removed = true;
+    const witness removed{2, standing::confirming, answer::none, false};
     BOOST_TEST(!is_quorum(std::vector{survivor, removed, newcomer}, 2));
-    BOOST_TEST(is_census(std::vector{survivor, removed, newcomer}, 2));
-    BOOST_TEST(!is_census(std::vector{survivor, absent, newcomer}, 2));
-    BOOST_TEST(!is_census(std::vector{returned, removed, newcomer}, 2));
+    BOOST_TEST(is_census(std::vector{survivor, removed, newcomer}));
+    BOOST_TEST(!is_census(std::vector{survivor, absent, newcomer}));
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_that_opens_waits_for_an_unheard_holder_until_that_has_no_copy) {
+    holders_lab here(4, 1, false);
+    here.switch_off({4});
+    here.restart(here[1]);
+    here.world.run_for(20s);
+    BOOST_TEST(here.status(1).blocked_by.contains(4));
+    here.restart(here[4]);
+    here.world.run_for(20s);
+    BOOST_TEST(here.status(1).blocked_by.empty());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

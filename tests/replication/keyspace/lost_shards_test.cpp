@@ -39,7 +39,7 @@ net::task<> write_losable_key(placed_counters* through, std::string key, int* wr
 }
 
 net::task<> read_losable_key(placed_counters* through, std::string key, losable_reads* to) {
-    const auto read = co_await through->space.read<crdt::folding_counter>(key, 1s);
+    const auto read = co_await through->space.read<crdt::resettable_counter>(key, 1s);
     ++(!read ? to->failed : read.value.value() != 0 ? to->found : to->missing);
     to->error = read ? to->error : read.reason;
 }

@@ -114,6 +114,14 @@ public:
         settle_shards();
     }
 
+    /// Leaves no room for the tombstones that an absent member would pin.
+    void forget_early() {
+        for (test_node& each : nodes()) {
+            each.options.gc.pinned_bytes_max = 1;
+        }
+        restart_all();
+    }
+
     [[nodiscard]] bool starts_with(const std::string& name, std::uint32_t shards) {
         layout.name = name;
         layout.shards = shards;
@@ -165,6 +173,14 @@ public:
             const text_set* const found = space(id).find_here<text_set>(each.first);
             return found != nullptr && found->contains(each.second);
         }));
+    }
+
+    /// A transfer may bring the tombstone back for a moment, but never the data.
+    void expect_gone(node_id id, const std::string& key) {
+        const text_set* const found = space(id).find_here<text_set>(key);
+        BOOST_TEST((found == nullptr || found->size() == 0));
+        world.run_for(5s);
+        BOOST_TEST(space(id).find_here<text_set>(key) == nullptr);
     }
 
     [[nodiscard]] std::vector<std::string> snapshots(node_id id) {
@@ -439,29 +455,28 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_
     BOOST_TEST(!lab.disk(2).is_damaged);
 }
 
-BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_without_removed_data) {
+BOOST_AUTO_TEST_CASE(an_absent_replica_of_two_returns_with_its_changes_but_without_removed_data) {
     disk_lab lab(2, 2, 1);
-    lab.settle_shards();
+    lab.forget_early();
     lab.assign(2, "removed", "tea");
     lab.world.run_for(1s);
     lab.world.isolate(lab.machine(2));
     lab.assign(2, "kept", "rum");
     lab.churn(2);
     lab.world.kill(lab.machine(2));
-    lab.await_in_steps(
-        200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
+    lab.world.run_for(10s);
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(2));
     lab.start(2);
     lab.settle_shards();
-    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+    lab.expect_gone(1, "removed");
     BOOST_TEST(lab.held(1) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but_without_removed_data) {
+BOOST_AUTO_TEST_CASE(two_absent_replicas_of_three_return_with_their_changes_but_without_removed_data) {
     disk_lab lab(3, 3, 1);
-    lab.settle_shards();
+    lab.forget_early();
     lab.assign(2, "removed", "tea");
     lab.world.run_for(1s);
     lab.world.isolate(lab.machine(1));
@@ -472,9 +487,8 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
     }
     for (const node_id id : {2, 3}) {
         lab.world.kill(lab.machine(id));
-        lab.await_in_steps(
-            200ms, [&] { return lab.forget(lab[1], id, departure::for_now, removal_mode::forced).is_ok(); });
     }
+    lab.world.run_for(10s);
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world.rejoin(lab.machine(1));
@@ -482,13 +496,13 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
     lab.start(3);
     lab.settle_shards();
     lab.await_in_steps(200ms, [&] { return lab.held(1) > 0; });
-    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+    lab.expect_gone(1, "removed");
     BOOST_TEST(lab.held(1) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_replica) {
+BOOST_AUTO_TEST_CASE(a_change_that_the_other_replica_has_lost_returns_without_removed_data) {
     disk_lab lab(2, 2, 1);
-    lab.settle_shards();
+    lab.forget_early();
     lab.assign(2, "removed", "tea");
     lab.world.run_for(2s);
     lab.world.change_disk(lab.machine(1), {.write_error_rate = 1'000'000});
@@ -501,49 +515,13 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.lose_power();
     lab.world.change_disk(lab.machine(1), {});
     lab.start(1);
-    lab.await_in_steps(
-        200ms, [&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
-    lab.settle_shards();
+    lab.world.run_for(20s);
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", 1s)).is_ok());
     lab.await_in_steps(200ms, [&] { return lab.space(1).status().counters.collected_objects > 0; });
     BOOST_TEST(lab.held(1) == 0U);
     lab.start(2);
     lab.await_in_steps(200ms, [&] { return lab.held(1) > 0; });
-    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
-}
-
-BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_a_failed_disk_have_a_bound) {
-    disk_lab lab(2, 2, 1);
-    lab.settle_shards();
-    lab.world.change_disk(lab.machine(1), {.write_error_rate = 1'000'000});
-    for (int key = 0; key < 80; ++key) {
-        lab.assign(2, std::to_string(key), std::string(100'000, 'x'));
-        lab.world.run_for(100ms);
-    }
-    BOOST_TEST(lab.held(1) == 80U);
-    BOOST_TEST(lab.space(2).status(0).gc.unsent_deltas == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_bound) {
-    disk_lab lab(3, 3, 1);
-    for (const node_id id : {1, 2, 3}) {
-        lab[id].options.gc.pinned_bytes_max = 8UL * 1024 * 1024;
-    }
-    lab.restart_all();
-    lab.world.kill(lab.machine(3));
-    lab.world.run_for(10s);
-    const auto write_until = [&](std::size_t keys) {
-        while (lab.written.size() < keys) {
-            lab.assign(1, std::to_string(lab.written.size()), std::string(100'000, 'x'));
-        }
-        lab.world.run_for(10s);
-    };
-    write_until(70);
-    BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas > 0U);
-    write_until(120);
-    BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas == 0U);
-    lab.start(3);
-    lab.await_in_steps(200ms, [&] { return lab.held(3) == 120; });
+    lab.expect_gone(1, "removed");
 }
 
 BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {

@@ -28,6 +28,12 @@ constexpr std::size_t pinned_max = 20'000;
     return options;
 }
 
+[[nodiscard]] node_options limited() {
+    node_options options;
+    options.memory_max = 16UL * 1024 * 1024;
+    return options;
+}
+
 [[nodiscard]] state_kind cache_kind(std::uint32_t factor, std::uint32_t shards, durability kept) {
     return {"cache",
             [factor, shards](node& self) {
@@ -62,6 +68,32 @@ struct cache_lab : behaviour_lab {
         return refusal;
     }
 
+    /// Writes and removes twice the bound in keys.
+    void leave_tombstones(node_id id) {
+        for (std::size_t index = 0; index < 2 * pinned_max / 200; ++index) {
+            const std::string name = std::to_string(++keys) + std::string(200, 'k');
+            BOOST_TEST_REQUIRE(add(id, name, "tea").is_ok());
+            remove(id, name);
+        }
+        world.run_for(30s);
+    }
+
+    /// Writes twice the limit of limited() in values that expire after a second. Returns the last refusal.
+    std::string overfill(node_id id) {
+        const std::string word(50'000, 'x');
+        std::string refusal;
+        for (std::size_t bytes = 0; bytes < 2 * limited().memory_max; bytes += word.size()) {
+            const auto written =
+                await(id, placed(id).space.update(placed(id).add_word, std::to_string(++keys), word,
+                                                  expiry::after(1s), request_timeout));
+            refusal = written ? refusal : written.reason;
+            world.run_for(50ms);
+        }
+        return refusal;
+    }
+
+    [[nodiscard]] keyspace_status status(node_id id) const { return placed(id).space.status(); }
+
     void fill_disk(node_id id) {
         world.change_disk(machine(id), {.capacity_bytes = 1});
         node_id writer = 1;
@@ -92,82 +124,69 @@ struct cache_lab : behaviour_lab {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(the_last_replica_goes_on_once_the_cluster_has_excluded_the_others) {
+BOOST_AUTO_TEST_CASE(beside_a_dead_replica_the_others_expire_early_instead_of_refusing_writes) {
     for (const std::uint32_t factor : {2U, 3U}) {
-        cache_lab lab(factor);
-        lab.add_node();
-        lab.add_node();
-        lab.world.run_for(5s);
-        lab.settle_state();
-        id_list down = lab.placed(1).space.status(0).replicas;
-        const node_id last = down.back();
-        down.pop_back();
-        for (const node_id id : down) {
-            lab.world.kill(lab.machine(id));
-        }
-        for (int round = 0; round < 2; ++round) {
-            BOOST_TEST(lab.churn(last) == "");
-            BOOST_TEST(lab.state(last).objects() == 0U);
-        }
-        BOOST_TEST(lab[last]->status().gc.excluded == down);
+        BOOST_TEST_INFO_SCOPE("factor " << factor);
+        cache_lab lab(factor, limited());
+        lab.world.kill(lab.machine(lab.replicas[0]));
+        BOOST_TEST(lab.overfill(lab.user) == "");
+        BOOST_TEST(lab.status(lab.user).counters.early_expirations > 0U);
     }
 }
 
-BOOST_AUTO_TEST_CASE(former_replicas_pin_nothing_while_a_member_is_down) {
+BOOST_AUTO_TEST_CASE(the_last_replica_of_three_refuses_writes_rather_than_lose_confirmed_renewals) {
+    cache_lab lab(3, limited());
+    for (const node_id id : lab.replicas) {
+        lab.world.kill(lab.machine(id));
+    }
+    BOOST_TEST(lab.overfill(lab.user) != "");
+    BOOST_TEST(lab.status(lab.user).counters.early_expirations == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(former_replicas_pin_data_only_within_the_bound_while_a_member_is_down) {
     cache_lab lab(3, bounded(false), 16);
     lab.world.kill(lab.machine(4));
     lab.add_node();
     lab.world.run_for(20s);
     for (int round = 0; round < 6; ++round) {
-        BOOST_TEST(lab.churn(1) == "");
+        lab.leave_tombstones(1);
     }
     for (const node_id id : {1, 2, 3, 5}) {
-        BOOST_TEST(lab.placed(id).space.status().pinned_bytes <= pinned_max);
+        BOOST_TEST(lab.status(id).pinned_bytes <= pinned_max);
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_policy_to_refuse_writes_keeps_the_renewals_of_an_absent_replica) {
-    node_options options = bounded();
-    options.gc.on_absence = absence_policy::refuse_writes;
-    cache_lab lab(2, options);
+BOOST_AUTO_TEST_CASE(the_renewals_of_an_absent_replica_are_kept_while_there_is_memory) {
+    cache_lab lab(2);
     const node_id away = lab.replicas[0];
     lab.put(lab.key, "tea");
     BOOST_TEST(lab.expire_after(lab.key, 10s));
     lab.pause();
     lab.set_cut_off(away, true);
     BOOST_TEST(lab.await(away, lab.state(away).expire_after(lab.key, std::nullopt)).value);
-    lab.churn(lab.user);
-    BOOST_TEST(lab.add(lab.user, "other", "tea").error == make_error_code(errc::members_absent));
+    BOOST_TEST(lab.churn(lab.user) == "");
     lab.set_cut_off(away, false);
     lab.world.run_for(20s);
     BOOST_TEST(lab.read(lab.user, lab.key) == " tea");
-    BOOST_TEST(lab.add(lab.user, "other", "tea").is_ok());
 }
 
-BOOST_AUTO_TEST_CASE(an_excluded_replica_returns_with_its_changes_and_can_then_outlast_the_other) {
+BOOST_AUTO_TEST_CASE(a_replica_returns_with_its_changes_but_without_the_data_whose_removal_is_forgotten) {
     cache_lab lab(2);
     const node_id away = lab.replicas[0];
     lab.put("removed", "tea");
     lab.set_cut_off(away, true);
     BOOST_TEST(lab.add(away, "unsent", "rum").is_ok());
     lab.remove(lab.user, "removed");
-    lab.churn(lab.user);
-    BOOST_TEST(lab.state(lab.user).objects() == 0U);
+    lab.leave_tombstones(lab.user);
+    BOOST_TEST(lab.status(lab.user).counters.early_collections > 0U);
     lab.set_cut_off(away, false);
     lab.world.run_for(20s);
-    BOOST_TEST(lab.read(lab.user, "unsent") == " rum");
-
-    // The disk remembers that the copy has caught up.
-    lab.world.kill(lab.machine(lab.user));
-    lab.world.kill(lab.machine(away));
-    lab.world.start(lab.machine(away));
-    lab.world.run_for(20s);
-    lab.churn(away);
-    BOOST_TEST(lab.state(away).objects() == 1U);
-    BOOST_TEST(lab.read(away, "removed") == "");
+    for (const node_id id : {lab.user, away}) {
+        BOOST_TEST(lab.read(id, "unsent") + lab.read(id, "removed") == " rum");
+    }
 }
 
-BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_do_not_both_forget_removals) {
+BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_both_forget_removals_and_bring_nothing_back) {
     cache_lab lab(2);
     const node_id first = lab.replicas[0];
     const node_id second = lab.user;
@@ -176,21 +195,20 @@ BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_do_not_both_forget_removals)
     lab.world.run_for(2s);
     lab.world.kill(lab.machine(first));
     lab.remove(second, "early");
-    lab.churn(second);
-    BOOST_TEST(lab.state(second).objects() == 1U);
+    lab.leave_tombstones(second);
+    BOOST_TEST(lab.status(second).counters.early_collections > 0U);
     lab.world.kill(lab.machine(second));
     lab.world.start(lab.machine(first));
     lab.world.run_for(20s);
     lab.remove(first, "late");
-    lab.churn(first);
-    BOOST_TEST(lab.churn(first).find("may have gone on without this copy") != std::string::npos);
+    lab.leave_tombstones(first);
+    BOOST_TEST(lab.status(first).counters.early_collections > 0U);
     lab.world.start(lab.machine(second));
     lab.world.run_for(100s);
     for (const node_id id : {first, second}) {
         BOOST_TEST(lab.state(id).objects() == 0U);
         BOOST_TEST(lab.read(id, "early") + lab.read(id, "late") == "");
     }
-    BOOST_TEST(lab.churn(first) == "");
 }
 
 BOOST_AUTO_TEST_CASE(a_full_or_hung_disk_pins_data_only_within_the_bound) {
@@ -200,26 +218,27 @@ BOOST_AUTO_TEST_CASE(a_full_or_hung_disk_pins_data_only_within_the_bound) {
         is_full ? lab.fill_disk(lab.user) : lab.world.stall_disk(lab.machine(lab.user), 1h);
         lab.world.run_for(1s);
         BOOST_TEST(lab.churn(lab.replicas[0]) == "");
-        BOOST_TEST(lab.state(lab.replicas[0]).objects() == 0U);
+        BOOST_TEST(lab.status(lab.replicas[0]).counters.collected_objects > 0U);
+        BOOST_TEST(lab.status(lab.replicas[0]).pinned_bytes <= pinned_max);
     }
 }
 
-BOOST_AUTO_TEST_CASE(the_logs_of_the_shards_stay_within_the_bound_beside_a_dead_node_or_a_full_disk) {
+BOOST_AUTO_TEST_CASE(the_logs_of_the_shards_stay_within_their_limit_beside_a_dead_node_or_a_full_disk) {
     node_options options = bounded();
-    options.gc.pinned_bytes_max = 10 * pinned_max;
+    options.tuning.keyspaces.log_bytes_max = options.tuning.delta.frames.frame_bytes_max;
+    const std::size_t limit = options.tuning.keyspaces.log_bytes_max;
     for (const bool is_dead : {true, false}) {
         cache_lab lab(2, options);
         is_dead ? lab.world.kill(lab.machine(lab.replicas[0])) : lab.fill_disk(lab.replicas[0]);
-        for (int index = 0; index < 30; ++index) {
-            BOOST_TEST(lab.add(lab.user, std::to_string(index), std::string(pinned_max, 'x')).is_ok());
-            lab.world.run_for(500ms);
+        for (std::size_t bytes = 0; bytes < 2 * limit; bytes += 50'000) {
+            BOOST_TEST(lab.add(lab.user, std::to_string(bytes), std::string(50'000, 'x')).is_ok());
+            lab.pause();
         }
-        BOOST_TEST(unstable::raw(lab.placed(lab.user).space).serving_copy(0)->delta().log().bytes() <=
-                   options.gc.pinned_bytes_max);
+        BOOST_TEST(unstable::raw(lab.placed(lab.user).space).serving_copy(0)->delta().log().bytes() <= limit);
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_full_disk_does_not_hold_up_the_exclusion_of_another_member) {
+BOOST_AUTO_TEST_CASE(a_full_disk_does_not_keep_the_shards_of_other_nodes_from_forgetting) {
     cache_lab lab(2);
     node_id bystander = 1;
     while (lab.state(bystander).is_replica_of(lab.key)) {
@@ -227,8 +246,25 @@ BOOST_AUTO_TEST_CASE(a_full_disk_does_not_hold_up_the_exclusion_of_another_membe
     }
     lab.fill_disk(bystander);
     lab.world.kill(lab.machine(lab.replicas[0]));
-    lab.churn(lab.user);
-    BOOST_TEST(lab.state(lab.user).objects() == 0U);
+    lab.leave_tombstones(lab.user);
+    BOOST_TEST(lab.status(lab.user).pinned_bytes <= pinned_max);
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_replica_is_replaced_beside_a_node_whose_disk_is_full) {
+    cache_lab lab(3);
+    lab.add_node();
+    lab.world.run_for(5s);
+    lab.settle_state();
+    const id_list replicas = lab.placed(1).space.status(0).replicas;
+    BOOST_TEST_REQUIRE(lab.add(replicas[0], lab.key, "tea", consistency_level::all).is_ok());
+    lab.fill_disk(replicas[1]);
+    lab.world.kill(lab.machine(replicas[2]));
+    lab.world.run_for(1s);
+    BOOST_TEST_REQUIRE(lab.forget(lab[replicas[0]], replicas[2]).is_ok());
+    lab.world.run_for(20s);
+    // Only the newcomer can complete this majority.
+    BOOST_TEST(to_string(lab.add(replicas[0], lab.key, "rum", consistency_level::majority.durable())) ==
+               "ok");
 }
 
 BOOST_AUTO_TEST_CASE(one_full_failed_or_hung_disk_fails_no_write) {

@@ -5,6 +5,7 @@
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
 #include "../from_environment.hpp"
@@ -556,6 +557,10 @@ BOOST_AUTO_TEST_CASE(former_writers_count_as_ended_even_if_their_clocks_were_ahe
     BOOST_TEST(lab.await(2, ann.vouchers.update([](auto left) { left.decrement(9); })).is_ok());
     BOOST_TEST(lab.await(2, ann.town.read()).value_or_throw() == "Kew");
     BOOST_TEST(lab.await(2, ann.draft.read()).value_or_throw() == 0);
+    // The new cluster has no node 5, whose dot is in this object.
+    lab[1]->open<value<std::string>>("motto").remove();
+    lab.world.run_for(1min);
+    BOOST_TEST((unstable::objects(*lab[3]).find<stored_type<value<std::string>>>("motto") == nullptr));
 }
 
 BOOST_AUTO_TEST_CASE(nothing_is_served_until_all_is_loaded) {

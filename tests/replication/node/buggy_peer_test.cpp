@@ -211,14 +211,20 @@ BOOST_FIXTURE_TEST_CASE(a_process_is_fenced_only_while_the_later_one_runs, buggy
     const test_node& later = add(options_of(1));
     world.run_for(40s);
     BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
+    world.kill(later.machine());
+    world.run_for(12s);
+    expect_service();
+}
+
+BOOST_FIXTURE_TEST_CASE(a_fenced_process_that_has_missed_a_closing_is_refused, buggy_trio) {
+    const test_node& later = add(options_of(1));
+    world.run_for(40s);
     world.isolate(one.machine());
     world.run_for(40s);
     world.rejoin(one.machine());
     world.run_for(10s);
-    BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
-    world.kill(later.machine());
-    world.run_for(12s);
-    expect_service();
+    BOOST_TEST((one.links() == 0 && one.has_said("has data from before a closing")));
+    BOOST_TEST(!later->admin().is_fenced());
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_with_the_highest_listing_can_be_forgotten, buggy_trio) {
@@ -298,13 +304,6 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_up
 BOOST_FIXTURE_TEST_CASE(a_batch_cannot_claim_the_numbers_of_later_ones, buggy_trio) {
     send(1, batch(set_type(), {}, 2));
     BOOST_TEST(one->status().has.at({3, 1}) == 0U);
-}
-
-BOOST_FIXTURE_TEST_CASE(a_watermark_of_unreported_batches_drops_no_state, buggy_trio) {
-    send(2, codec::encode(codec::watermark{.has = {{to_wire(one->self()), 2}}}));
-    BOOST_TEST(two->status().gc.reloads == 0U);
-    BOOST_TEST(two.has_said("sent a watermark"));
-    expect_service();
 }
 
 BOOST_FIXTURE_TEST_CASE(a_barrier_in_the_name_of_another_node_does_not_block_forgetting, buggy_trio) {

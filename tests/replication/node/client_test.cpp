@@ -1,8 +1,8 @@
 // Clients keep a copy of the objects and write through a member, and the cluster never waits for them.
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/inspection.hpp>
@@ -35,7 +35,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using words = crdt::or_set<std::string>;
-using visits = crdt::expiring<crdt::folding_counter>;
+using visits = crdt::expiring<crdt::resettable_counter>;
 using prices = crdt::or_map<std::string, crdt::causal_register_store<std::string>>;
 using add_word = words::operations::add;
 using increment = crdt::counter_operations::increment;
@@ -114,6 +114,7 @@ struct stream_lab {
             objects.settle(*each);
         }
         objects.sweep_pending();
+        objects.close_dots();
     }
 
     void put(const std::string& key, const std::string& word) {
@@ -376,6 +377,29 @@ BOOST_AUTO_TEST_CASE(a_copy_does_not_keep_the_tombstones_that_its_member_has_for
         BOOST_REQUIRE(crdt::encode(lab.copy.objects().read<words>("large")).size() < 4200);
     }
     BOOST_TEST(lab.deltas > 980);
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_loses_the_data_that_a_sweep_takes_from_its_member) {
+    stream_lab lab(1'000'000);
+    const std::string long_word(2000, 'x');
+    lab.put("small", "tea");
+    lab.put("large", long_word);
+    lab.put("mixed", long_word);
+    lab.close_batch();
+    crdt::dot_vector watermark;
+    watermark.advance(lab.objects.self(), lab.objects.dots().last);
+    lab.deliver();
+    lab.put("mixed", "later");
+    lab.deliver();
+    BOOST_TEST(lab.deltas == 1);
+
+    for (std::size_t index = 0; index < lab.objects.indices(); ++index) {
+        BOOST_TEST(lab.objects.sweep(index, watermark));
+    }
+    lab.deliver();
+    const words& mixed = lab.copy.objects().read<words>("mixed");
+    BOOST_TEST((mixed.size() == 1 && mixed.contains("later")));
+    BOOST_TEST(lab.copy.objects().size() == 1U, "the copy keeps no tombstone of an emptied object");
 }
 
 BOOST_AUTO_TEST_CASE(a_stalled_stream_fills_only_its_window_and_fails_once_it_has_missed_erasures) {

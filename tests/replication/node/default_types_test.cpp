@@ -204,9 +204,9 @@ BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, typed_pa
         world.run_for(30s);
         return stored_bytes(*two);
     };
-    const std::size_t early = bytes_after(1, 3);
-    BOOST_TEST(bytes_after(4, 12) <= early + 8); // some varints get longer
-    BOOST_TEST(summary(*two) == "12 hits, 1 guests, tea, tea=3");
+    const std::size_t early = bytes_after(1, 12);
+    BOOST_TEST(bytes_after(13, 36) <= early + 8); // some varints get longer
+    BOOST_TEST(summary(*two) == "36 hits, 1 guests, tea, tea=3");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, typed_pair) {

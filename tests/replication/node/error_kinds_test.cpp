@@ -64,7 +64,7 @@ int check_codes_from() {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(each_code_has_one_kind) {
-    BOOST_TEST(check_codes_from<replication::errc::invalid_options>() >= 39);
+    BOOST_TEST(check_codes_from<replication::errc::invalid_options>() >= 37);
     BOOST_TEST(check_codes_from<net::errc::timed_out>() >= 13);
     BOOST_TEST(check_codes_from<net::tls_errc::invalid_credentials>() >= 18);
     BOOST_TEST(check_codes_from<codec::errc::malformed_frame>() >= 9);

@@ -179,24 +179,22 @@ BOOST_AUTO_TEST_CASE(removals_that_only_the_peer_remembers_are_not_published_aga
     BOOST_TEST(lab[1]->status().delta.objects_published == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
-    sync_lab lab;
+BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_does_not_undo_it) {
+    sync_lab lab([](node_options& options) { options.gc.pinned_bytes_max = 1; });
     lab.world.isolate(lab[3].machine());
     lab.world.run_for(7s);
-    BOOST_TEST_REQUIRE(lab.forget(lab[1], 3).is_ok());
     BOOST_TEST(lab[1]->open<basket>("0").remove());
-    lab.world.run_for(5s);
-    BOOST_TEST_REQUIRE(lab[1]->status().objects == 9U);
+    lab.await([&] { return lab[1]->status().objects == 9; }, 2min);
     lab.world.rejoin(lab[3].machine());
-    lab.await([&] { return lab[1].is_linked(3); }, 30s);
-    std::string results;
-    for (int attempt = 0; attempt < 200 && results.find("received") == std::string::npos; ++attempt) {
-        results += lab.sync(3);
+    lab.await([&] { return lab[1].is_linked(3); }, 1min);
+    std::string last;
+    for (int attempt = 0; attempt < 200 && !last.starts_with("received"); ++attempt) {
+        last = lab.sync(3);
         BOOST_TEST_REQUIRE(!lab.has(1, "0"));
         lab.world.run_for(attempt * attempt * 5us);
     }
-    BOOST_TEST(results.find("lacks removals") != std::string::npos);
-    BOOST_TEST(results.ends_with("received 9 objects"));
+    BOOST_TEST(last.starts_with("received"));
+    lab.await([&] { return !lab.has(3, "0"); }, 30s);
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_has_outgrown_the_limit_does_not_fail_the_sync) {
@@ -231,7 +229,7 @@ BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converge
     lab.world.kill(lab[2].machine());
     BOOST_TEST(ratio() == 0);
     for (const node_id gone : {2, 3}) {
-        BOOST_TEST(lab.forget(lab[1], gone, departure::for_now, removal_mode::forced).is_ok());
+        BOOST_TEST(lab.forget(lab[1], gone, departure::with_loss, removal_mode::forced).is_ok());
     }
     BOOST_TEST(ratio() == 1);
 }

@@ -67,7 +67,7 @@ struct placed_load {
                 through->increment, key, 1, call_options(consistency_level::majority, 1s));
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
-            const auto found = co_await through->space.read<crdt::folding_counter>(
+            const auto found = co_await through->space.read<crdt::resettable_counter>(
                 key, call_options(consistency_level::majority, 1s));
             stale_reads += found && found.value.value() < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
@@ -78,7 +78,7 @@ struct placed_load {
     net::task<> add_up(placed_counters* through) {
         for (int next = 0; next < keys; ++next) {
             const std::string key = std::to_string(next);
-            const auto found = co_await through->space.read<crdt::folding_counter>(
+            const auto found = co_await through->space.read<crdt::resettable_counter>(
                 key, call_options(consistency_level::majority, 1s));
             total += found ? found.value.value() : 0;
         }
@@ -196,7 +196,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
     here.world.run_for(7s);
 
     // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(4)).is_ok());
+    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(4, departure::with_loss)).is_ok());
     BOOST_TEST(is_outcome(here.await(leaving, list_of(leaving).leave(2s)), unknown, "too few members have"));
     here.world.rejoin(here.machine(2));
     BOOST_TEST(here.await(leaving, list_of(leaving).leave()).is_ok());
@@ -219,61 +219,42 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
     here.world.start(staying.machine());
     here.world.run_for(1s);
     BOOST_TEST(holds(staying, "last"));
-    BOOST_TEST(!has_logged(leaving, "left_for_now"));
 }
 
-BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_copy_of_a_reset) {
+BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_cannot_leave) {
     lab here;
     here.bootstrap({disk_with_data, memory});
-    const test_node& leaving = here[2];
-    const test_node& counting = here[3];
-    for (int run = 0; run < 2; ++run) {
-        here.restart(counting);
-        here.world.run_for(4s);
-        hits_on(counting).update([](auto hits) { hits.increment(); });
-        here.world.run_for(1s);
-    }
-    // A fourth node keeps the counts, and misses the reset.
-    const test_node& keeping = here.add_host(memory, &here[1]);
+    const test_node& last = here[2];
+    BOOST_TEST(is_outcome(here.await(last, list_of(last).leave()), rejected, "keeps its objects on disk"));
+    put(last, "kept");
+
+    const test_node& successor = here.add_host(disk_with_data, &here[1]);
     here.world.run_for(4s);
-    here.world.isolate(keeping.machine());
-    here.world.run_for(7s);
-    hits_on(leaving).update([](auto hits) { hits.reset(); });
-    BOOST_TEST(is_outcome(here.await(leaving, list_of(leaving).leave()), ok, "keep the directory"));
-    BOOST_TEST(has_logged(leaving, "left_for_now"));
-    here.world.stop(leaving.machine());
-    here.world.run_for(2s);
-
-    here.world.kill(counting.machine());
-    here.restart(here[1]);
-    here.world.start(counting.machine());
-    here.world.rejoin(keeping.machine());
-    here.world.run_for(20s);
-    BOOST_TEST_REQUIRE(hits_on(counting)->value() == 2);
-    BOOST_TEST(counting->status().gc.fold_blocked_by == 2U);
-
-    here.world.start(leaving.machine());
-    here.world.run_for(20s);
-    BOOST_TEST(hits_on(counting)->value() == 0);
+    BOOST_TEST(here.await(last, list_of(last).leave()).is_ok());
+    BOOST_TEST(holds(successor, "kept"));
 }
 
-BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_is_expected_back) {
+BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_stays_and_writes_again) {
     lab here;
     here.bootstrap({disk_with_data, disk_with_data});
-    std::optional<result<std::uint64_t>> other;
-    here.spawn(here[2], list_of(here[2]).leave(), &other);
-    BOOST_TEST(here.await(here[3], list_of(here[3]).leave()).is_ok());
+    std::optional<result<std::uint64_t>> second;
+    here.spawn(here[2], list_of(here[2]).leave(), &second);
+    const result<std::uint64_t> third = here.await(here[3], list_of(here[3]).leave());
     here.world.run_for(10s);
-    BOOST_TEST(other.value().is_ok());
-    BOOST_TEST(has_logged(here[2], "left_for_now") != has_logged(here[3], "left_for_now"));
+    BOOST_TEST_REQUIRE(second.value().is_ok() != third.is_ok());
+    BOOST_TEST(is_outcome(third.is_ok() ? second.value() : third, rejected, "keeps its objects on disk"));
+    put(here[third.is_ok() ? 2 : 3], "again");
+    here.world.run_for(1s);
+    BOOST_TEST(holds(here[1], "again"));
 }
 
 BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newcomer_that_has_saved_nothing) {
     lab here;
     here.bootstrap({disk, disk, disk_with_data, disk_with_data, disk_with_data});
-    const test_node& newcomer = here[4];
+    test_node& newcomer = here[4];
     BOOST_TEST(here.await(newcomer, list_of(newcomer).leave()).is_ok());
     here.world.kill(newcomer.machine());
+    newcomer.options.directory += "-new";
     put(here[5], "last");
     here.world.run_for(1s);
     // The voters get all three requests at once. The newcomer cannot even save the list that admits it.
@@ -298,25 +279,29 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     BOOST_TEST(holds(newcomer, "last"));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
+BOOST_AUTO_TEST_CASE(a_node_that_has_left_keeps_its_old_objects_but_joins_again_only_without_them) {
     lab here;
-    here.bootstrap({memory, memory});
-    here.world.isolate(here.machine(3));
-    for (int run = 0; run < 2; ++run) {
-        hits_on(here[2]).update([](auto hits) { hits.increment(); });
-        here.world.run_for(1s);
-        here.restart(here[2]);
-        here.world.run_for(7s);
-    }
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(3)).is_ok());
-    BOOST_TEST(is_outcome(here.await(here[3], list_of(here[3]).leave()), unknown, "the voters"));
-    BOOST_TEST(here[2]->status().gc.fold_blocked_by == 3U);
+    here.bootstrap({disk_with_data, disk_with_data});
+    test_node& former = here[3];
+    put(former, "removed");
+    BOOST_TEST_REQUIRE(here.await(former, list_of(former).leave()).is_ok());
+    here[1]->open<names>("removed").remove();
+    here.world.run_for(5s);
+    BOOST_TEST(!former->admin().is_banned());
 
-    here.world.rejoin(here.machine(3));
-    BOOST_TEST(here.await(here[3], list_of(here[3]).leave()).is_ok());
-    here.world.kill(here.machine(3));
+    here.restart(former);
     here.world.run_for(10s);
-    BOOST_TEST(here[2]->status().gc.fold_blocked_by == 0U);
+    BOOST_TEST((former->admin().is_banned() && holds(former, "removed")));
+    BOOST_TEST(listed_by(here[1]) == (ids{1, 2}));
+
+    use_directory(former, "/second");
+    former.options.directory = "/second-data";
+    for (int start = 0; start < 2; ++start) {
+        here.restart(former);
+        here.world.run_for(10s);
+        BOOST_TEST((!former->is_loading() && !holds(former, "removed")));
+        BOOST_TEST(listed_by(here[1]) == (ids{1, 2, 3}));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
@@ -410,8 +395,10 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
                    }) > 0;
         };
         for (int step = 0; step < 40; ++step) {
-            const test_node& chosen = here[3 + random() % 4];
+            test_node& chosen = here[3 + random() % 4];
             if (!chosen.machine().is_up()) {
+                // With its old objects, a node that has left would be banned.
+                chosen.options.directory += chosen.options.directory.empty() ? "" : "+";
                 here.world.start(chosen.machine());
             } else if (random() % 2 == 0) {
                 here.world.reset_connection(chosen.machine(),
@@ -572,7 +559,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     here.world.isolate(absent.machine());
     here.world.run_for(7s);
     BOOST_TEST_REQUIRE(absent->status().has.empty());
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(2)).is_ok());
+    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(2, departure::with_loss)).is_ok());
     for (int i = 0; i < 20; ++i) {
         here[1]->open<names>(key(i)).remove();
     }
@@ -580,32 +567,11 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     BOOST_TEST_REQUIRE(here[1]->status().objects == 0U);
 
     here.world.rejoin(absent.machine());
-    BOOST_TEST(here.await(absent, list_of(absent).leave(20s)).is_ok());
+    BOOST_TEST((here.await(absent, list_of(absent).leave(20s)).error == errc::banned));
     BOOST_TEST(here[1]->status().objects == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
-    lab here;
-    here.bootstrap({memory, memory});
-    const test_node& absent = here[3];
-    put(here[1], "deleted");
-    here.world.run_for(1s);
-    here.world.isolate(absent.machine());
-    put(absent, "lost");
-    BOOST_TEST(is_outcome(here.await(absent, list_of(absent).leave(7s)), unknown, "too few members have"));
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(3)).is_ok());
-    here[1]->open<names>("deleted").remove();
-    here.world.run_for(5s);
-
-    here.world.kill(here.machine(2));
-    here.world.rejoin(absent.machine());
-    here.await([&] { return absent->status().gc.reloads == 1; }, 15s);
-    here.restart(here[1]);
-    here.world.start(here.machine(2));
-    BOOST_TEST(here.await(absent, list_of(absent).leave(30s)).is_ok());
-}
-
-BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
+BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_raft_directory) {
     lab here;
     here.bootstrap({disk, disk});
     for (int round = 0; round < 2; ++round) {

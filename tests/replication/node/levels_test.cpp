@@ -426,22 +426,6 @@ BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_hav
     BOOST_TEST(lab.reach(2, issued) == "reached");
 }
 
-BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) {
-    levels_lab lab({});
-    auto guests = lab.guests(1);
-    guests.update([](auto set) { set.add("ann"); });
-    BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
-    lab.world.isolate(lab.machine(3));
-    lab.world.run_for(10s);
-    BOOST_TEST(lab.forget(lab[1], 3).is_ok());
-    BOOST_TEST(guests.remove());
-    lab.world.run_for(20s);
-    lab.world.rejoin(lab.machine(3));
-    lab.await([&] { return lab.hits(3) == 0; }, 20s);
-    BOOST_TEST(lab.reach(3, lab[3]->token()) == "reached");
-    BOOST_TEST(lab.hits(3) == 1U);
-}
-
 BOOST_AUTO_TEST_CASE(the_metrics_count_the_waits_for_levels_and_tokens) {
     levels_lab lab({.count = 2});
     lab.world.isolate(lab.machine(2));

@@ -65,7 +65,7 @@ test_node& lab::add_host(equipment has, const test_node* through) {
     added.types = {};
     added.types.add<names>("names");
     if (can_count) {
-        added.types.add<crdt::folding_counter>("counter");
+        added.types.add<crdt::resettable_counter>("counter");
     }
     added.prepare = [&added] {
         return prepare_disk(added.options);

@@ -1,8 +1,8 @@
 // Nodes with a Raft-managed member list, on simulated machines.
 #pragma once
 
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
@@ -34,8 +34,8 @@ struct placed_counters {
               host.open_keyspace({.name = "placed", .shards = 16, .factor = factor, .is_cache = is_cache})) {}
 
     keyspace& space;
-    keyspace_operation<crdt::folding_counter, std::uint32_t> increment =
-        space.define<crdt::folding_counter, std::uint32_t>(
+    keyspace_operation<crdt::resettable_counter, std::uint32_t> increment =
+        space.define<crdt::resettable_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
     keyspace_operation<names, std::string> add =
         space.define<names, std::string>("add", [](auto set, const std::string& name) { set.add(name); });
@@ -73,8 +73,8 @@ inline void put(const test_node& on, const std::string& key) {
     return which->open<names>(key)->contains("tea");
 }
 
-[[nodiscard]] inline object<crdt::folding_counter> hits_on(const test_node& which) {
-    return which->open<crdt::folding_counter>("hits");
+[[nodiscard]] inline object<crdt::resettable_counter> hits_on(const test_node& which) {
+    return which->open<crdt::resettable_counter>("hits");
 }
 
 [[nodiscard]] inline bool has_logged(const test_node& which, const std::string& event) {

@@ -441,7 +441,7 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     BOOST_TEST(listed_by(here.add_host(memory, &here[2])) == (ids{1, 2, 4}));
 }
 
-BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_loses_nothing) {
+BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_then_returns_only_empty) {
     lab here;
     here.bootstrap({disk, disk, memory});
     const test_node& absent = here[3];
@@ -466,10 +466,15 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
 
     here.world.rejoin(absent.machine());
     here.world.run_for(15s);
-    BOOST_TEST(absent->status().gc.reloads == 1U);
+    BOOST_TEST((absent->admin().is_banned() && holds(absent, "unsent")));
+    BOOST_TEST(listed_by(asked) == (ids{1, 2, 4}));
+
+    here.restart(absent);
+    here.world.run_for(15s);
     for (const test_node& each : here.nodes()) {
         BOOST_TEST(listed_by(each) == (ids{1, 2, 3, 4}));
-        BOOST_TEST(holds(each, "unsent"));
+        BOOST_TEST(!each->is_loading());
+        BOOST_TEST(!holds(each, "unsent"));
         BOOST_TEST(!holds(each, "deleted"));
     }
 }
@@ -541,7 +546,7 @@ BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_no
     BOOST_TEST(here.await(survivor, list_of(survivor).recover()).is_ok());
 
     here.world.after(1s, [&] { here.world.rejoin(survivor.machine()); });
-    BOOST_TEST(here.await(here[4], list_of(here[4]).remove(5, departure::for_now, 30s)).is_ok());
+    BOOST_TEST(here.await(here[4], list_of(here[4]).remove(5, departure::with_loss, 30s)).is_ok());
     BOOST_TEST(listed_by(here[4]) == (ids{1, 2, 3, 4}));
 }
 
@@ -584,7 +589,7 @@ BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
     codec::raft_member_list list;
     const codec::list_row joining = joining_row(list, {.node = 7, .address = "tea:1"});
     put_row(list, joining);
-    const codec::list_row removing = removing_row(joining, departure::for_now);
+    const codec::list_row removing = removing_row(joining);
     BOOST_TEST(is_applicable(list, removing));
     put_row(list, removing);
     BOOST_TEST(!is_applicable(list, joining));
@@ -605,7 +610,7 @@ BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_n
         put_row(list, {.node = node, .revision = 2, .listing = 1});
     }
     BOOST_TEST(codec::encode(list).payload().size() <= raft::command_bytes_max);
-    put_row(list, removing_row(list.rows.front(), departure::for_good));
+    put_row(list, removing_row(list.rows.front()));
     BOOST_TEST(is_applicable(list, joining_row(list, {.node = 1})));
     BOOST_TEST(!is_applicable(list, joining_row(list, {.node = 9'999})));
 }

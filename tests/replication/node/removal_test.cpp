@@ -40,8 +40,6 @@ BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
 
         here.world.run_for(5s);
         here.switch_off({4});
-        BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_now), ok, "until node 4 returns"));
-        BOOST_TEST(has_logged(here[1], "data_awaits_node"));
         BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_good), rejected, "may lose all data"));
         BOOST_TEST(here.remove(1, 4, departure::with_loss).is_ok());
     }
@@ -95,7 +93,8 @@ BOOST_AUTO_TEST_CASE(an_emptied_node_that_loads_from_a_banned_one_passes_nothing
     here.restart(here[2]);
     here.restart(here[3]);
     here.world.run_for(20s);
-    BOOST_TEST(here[1]->admin().is_banned());
+    // The closing after the removal shows that before the ban arrives.
+    BOOST_TEST((here[1].links() == 0 && here[1].has_said("has data from before a closing")));
     BOOST_TEST(!holds(here[2], "unsent"));
     BOOST_TEST(!holds(here[3], "unsent"));
 }
@@ -120,8 +119,8 @@ BOOST_AUTO_TEST_CASE(a_minority_of_a_shard_cannot_vouch_that_a_holder_has_confir
 
 BOOST_AUTO_TEST_CASE(a_removal_applies_only_to_the_members_for_which_it_was_checked) {
     codec::raft_member_list list{.rows = {{.node = 1}, {.node = 2}, {.node = 3}}};
-    codec::list_row first = removing_row(list.rows[0], departure::for_good);
-    codec::list_row second = removing_row(list.rows[1], departure::for_good);
+    codec::list_row first = removing_row(list.rows[0]);
+    codec::list_row second = removing_row(list.rows[1]);
     first.checked_members = second.checked_members = hash_members(list);
     put_row(list, joining_row(list, {.node = 3, .address = "tea:1"}));
     BOOST_TEST((is_applicable(list, first) && is_applicable(list, second)));
@@ -171,7 +170,7 @@ BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
 
     here.switch_off({3});
     BOOST_TEST(is_outcome(here.await(here[2], list_of(here[2]).leave()), rejected, "no link to node 3"));
-    for (const departure kind : {departure::for_now, departure::for_good, departure::with_loss}) {
+    for (const departure kind : {departure::for_good, departure::with_loss}) {
         BOOST_TEST(is_outcome(here.remove(1, 3, kind), rejected, "out of memory"));
     }
     BOOST_TEST(here.remove(1, 3, departure::for_good, removal_mode::forced).is_ok());
@@ -182,7 +181,7 @@ BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
     here.start(3, false);
     here.world.isolate(here.machine(3));
     here.world.run_for(7s);
-    BOOST_TEST(is_outcome(here.remove(3, 1, departure::for_now), rejected, "no link to node 1, 2"));
+    BOOST_TEST(is_outcome(here.remove(3, 1, departure::for_good), rejected, "no link to node 1, 2"));
     BOOST_TEST(here.remove(1, 3, departure::for_good).is_ok());
 
     // Sides that have banned each other stay apart, and neither gives up.

@@ -70,7 +70,7 @@ net::task<> forget_by_force(node* at, node_id gone) {
     result<> forgotten = result<>::rejected(errc::not_ready, "not tried yet");
     for (int left = 30'000; left > 0 && !forgotten; --left) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
-        forgotten = co_await at->admin().remove_member(gone, departure::for_now,
+        forgotten = co_await at->admin().remove_member(gone, departure::with_loss,
                                                        member_service::default_timeout, removal_mode::forced);
     }
     BOOST_TEST_REQUIRE(forgotten.is_ok(), forgotten.reason);

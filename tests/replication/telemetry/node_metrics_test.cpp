@@ -331,7 +331,7 @@ BOOST_FIXTURE_TEST_CASE(absent_nodes_have_a_limited_number_of_series, two_nodes)
     BOOST_TEST(many.reason("2") == "connection_lost");
     BOOST_TEST(one->status().peers.size() == absent + 1);
 
-    BOOST_TEST_REQUIRE(forget(one, 2, departure::for_now, removal_mode::forced).is_ok());
+    BOOST_TEST_REQUIRE(forget(one, 2, departure::with_loss, removal_mode::forced).is_ok());
     BOOST_TEST(scrape(*one).select("phoenix_peer_linked", {{"peer", "2"}}).empty());
     BOOST_TEST(scrape(*one).value("phoenix_peers", {{"state", "former"}}) == 1);
 }

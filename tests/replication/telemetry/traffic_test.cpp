@@ -3,7 +3,7 @@
 #include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/detail/reflection.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/testing.hpp>
@@ -309,13 +309,13 @@ BOOST_AUTO_TEST_CASE(deadlines_and_operations_of_an_expiring_type_are_decoded) {
     BOOST_TEST(types.find(type_id("set", 1))->describe(crdt::encode(operation)) == R"(remove("tea"))");
 }
 
-BOOST_AUTO_TEST_CASE(the_deltas_of_a_folding_counter_are_explained) {
-    crdt::folding_counter count;
+BOOST_AUTO_TEST_CASE(the_deltas_of_a_counter_are_explained) {
+    crdt::resettable_counter count;
     static_cast<void>(count.increment({1, 2}, 3));
-    BOOST_TEST(crdt::to_string(crdt::explain(count.increment({1, 2}, 4))) ==
-               "stands 4 by 1.2:7 (increments)\n");
-    BOOST_TEST(crdt::to_string(crdt::explain(count.remove_all({1, 2}))) ==
-               "gone: 1.2:7 (increments up to this one)\n");
+    BOOST_TEST(shows(crdt::to_string(crdt::explain(count.increment({1, 2}, 4))), "stands +7 -0 by 1.2:2"));
+    const std::string removal = crdt::to_string(crdt::explain(count.remove_all({3, 4})));
+    BOOST_TEST(shows(removal, "a reset that has seen +7 -0 of 1.2"));
+    BOOST_TEST(shows(removal, "gone: 1.2:2"));
 }
 
 BOOST_AUTO_TEST_CASE(malformed_payloads_are_printed_with_an_error) {

@@ -495,7 +495,7 @@ BOOST_AUTO_TEST_CASE(a_huge_object_under_a_prefix_is_copied_in_slices_while_it_c
         one.call([&](node& self) { return *self.open<tracked_map>("huge") == last.get("huge"); }).get());
 }
 
-BOOST_AUTO_TEST_CASE(a_viewed_counter_takes_at_most_400_bytes_even_beside_a_pin) {
+BOOST_AUTO_TEST_CASE(a_viewed_counter_takes_at_most_480_bytes_even_beside_a_pin) {
     constexpr std::size_t keys = 10'000;
     node_thread one(options_of(1), quiet());
     for (std::size_t key = 0; key < keys; ++key) {
@@ -512,7 +512,7 @@ BOOST_AUTO_TEST_CASE(a_viewed_counter_takes_at_most_400_bytes_even_beside_a_pin)
             BOOST_TEST((one.increment("requests:7") && one.flush()));
         }
         BOOST_TEST((pin.get("requests:7").value() == 1 && (*second)->get("requests:7").value() == 3));
-        BOOST_TEST(allocated_bytes() <= before + 400 * keys);
+        BOOST_TEST(allocated_bytes() <= before + 480 * keys);
     }
     second.reset();
     BOOST_TEST(eventually([&] { return allocated_bytes() <= before + 40 * keys; }));

@@ -29,10 +29,10 @@ def frames(given, *arguments):
 
 def check_writes(given, peer, file):
     for command, shown in ((("SET", "drink", "tea"), 'stands string = "tea"'),
-                           (("INCRBY", "hits", 5), "stands counter = 5"),
-                           (("INCRBY", "hits", 6), "stands counter = 6"),
-                           (("DEL", "hits"), ":11 (increments up to this one)"),
-                           (("HINCRBY", "cart", "milk", 2), 'stands hash/"milk" = 2'),
+                           (("INCRBY", "hits", 5), "stands counter = +5 -0"),
+                           (("INCRBY", "hits", 6), "stands counter = +11 -0"),
+                           (("DEL", "hits"), "(dots removed, superseded or skipped: 1)"),
+                           (("HINCRBY", "cart", "milk", 2), 'stands hash/"milk" = +2 -0'),
                            (("PEXPIREAT", "drink", 4_000_000_000_000), "stands deadline = 4000000000000"),
                            (("SADD", b"\xff\n", b"\xfe"), "0xfe")):
         with peer.client() as client:

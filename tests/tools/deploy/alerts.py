@@ -80,6 +80,8 @@ def main(*_):
              case("a member stays down", [RUNS] * 2, 20, {"PhoenixClusterDegraded": 1, "PhoenixNoFailureTolerated": 1},
                   [("phoenix_health_level", 'area="members"', "_x4 1x25"), ("phoenix_health_tolerated_failures", "", "1x4 0x25")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
+             case("a renewal comes too late", [RUNS] * 3, 10, {"PhoenixRenewalsLost": 1},
+                  [("phoenix_gc_late_renewals_total", "", "0x4 1x25")]),
              case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
     check_cases(promtool, cases, "1m")
     # An evaluation for each minute of a day would take several seconds for each case.

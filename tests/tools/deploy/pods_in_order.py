@@ -2,7 +2,7 @@
 """Plays the life of the StatefulSet in tools/deploy/kubernetes.yaml, with the manifest's arguments and probes.
 
 Three pods start in parallel, grow to five, shrink to three with `phoenix-admin leave`, and are restarted one by one.
-The long run also restarts all pods at once with swapped addresses, and grows again with the old volumes.
+The long run also restarts all pods at once with swapped addresses, and grows again with new volumes.
 
 Each pod has its own network namespace and host name, and gets a new address at each start. A private /etc/hosts stands
 in for DNS. The test adds placed keys to the arguments. It is skipped if it may not create namespaces.
@@ -12,6 +12,7 @@ import http.client
 import itertools
 import os
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -194,8 +195,10 @@ def play(cluster, is_short):
         pods.delete([0, 1, 2])
         pods.create([0, 1, 2], last_bytes)
         pods.expect_cluster("a restart of all with swapped addresses")
+        for ordinal in (3, 4):
+            shutil.rmtree(cluster.folder / f"{pods.name}-{ordinal}")
         pods.create([3, 4])
-        pods.expect_cluster("scaling up with the old volumes")
+        pods.expect_cluster("scaling up with new volumes")
     pods.delete(list(pods.pods))
 
 

@@ -10,7 +10,7 @@ add_subdirectory(helpers)
 foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies kills agreement health
     moving_data restore diagnostics copy_joins_production volumes_moved locks prefixes garbage_collection metrics large
     members bootstrap presence pubsub access config_file_is_not_toml arguments library_block_too_large consensus_keys
-    throttle placed_keys slow_commands client_memory full_memory)
+    throttle placed_keys slow_commands client_memory full_memory absences)
   phoenix_command_test(tools/resp/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
     "$<TARGET_FILE:phoenix-peer>" --short)
   set_tests_properties(tools/resp/${judge} PROPERTIES SKIP_RETURN_CODE 77 COST 10)

@@ -64,8 +64,8 @@ def check(given, _):
         expect_one_line(2, "found --colour; see --help", *peer, "--colour", "red")
         expect_one_line(2, "that this user can write to, found /dev/null", *peer, "--data", "/dev/null/data")
         expect_one_line(2, "found --colour; see --help", admin, "leave", busy, *peer[4:], "--colour")
-        subcommands = [(admin, name) for name in ("backup", "conflicts", "diff", "finalize-upgrade", "frames", "get", "health", "journal",
-                                                  "leave", "list", "may-stop", "members", "raft", "repair", "verify", "watch")]
+        subcommands = [(admin, name) for name in ("accept-rollback", "backup", "conflicts", "diff", "finalize-upgrade", "frames", "get",
+                                                  "health", "journal", "leave", "list", "may-stop", "members", "raft", "repair", "verify", "watch")]
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)

@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <random>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace resp {
@@ -33,7 +34,13 @@ struct write {
     /// The earlier writes whose content this write removed.
     write_set removed = 0;
     bool adds = false;
-    bool writes_deadline = false;
+    bool is_string = false;
+    /// The renewals and the spares that this write removed, and the strings that it covers.
+    write_set replaced = 0;
+    write_set replaced_spares = 0;
+    write_set covered = 0;
+    bool renews = false;
+    bool leaves_spare = false;
     unix_milliseconds deadline = never;
     redis_value delta;
 };
@@ -41,6 +48,9 @@ struct write {
 struct view {
     write_set content = 0;
     unix_milliseconds deadline = never;
+    write_set renewals = 0;
+    write_set spares = 0;
+    write_set covered = 0;
 
     [[nodiscard]] bool is_alive(unix_milliseconds now) const noexcept {
         return content != 0 && deadline > now;
@@ -81,16 +91,11 @@ public:
     void write_at(std::size_t node, kind what) {
         // APPEND keeps the deadline that the writing node sees. If that node lacks earlier writes, the model cannot
         // predict the deadline, so the test reads it from the node's state.
-        const view before{expected(joined_[node]).content, states_[node].deadline()};
+        view before = expected(joined_[node]);
+        before.deadline = states_[node].deadline();
         const bool is_alive = before.is_alive(now_);
         if (writes_.size() == 64 ||
             (!is_alive && (what == kind::del || what == kind::expire || what == kind::persist))) {
-            return;
-        }
-        // A string without a deadline keeps the key from expiring, even if a concurrent write has set a deadline. If
-        // DEL removes such a string, it may have to write "never" explicitly, or the concurrent deadline would apply.
-        // The model cannot predict this if the node lacks earlier writes, so such a node skips DEL.
-        if (what == kind::del && !is_complete(joined_[node])) {
             return;
         }
         write made;
@@ -109,8 +114,7 @@ public:
                 value.set_string(name, time);
                 break;
             case kind::set_with_deadline:
-                value.set_string(name, time);
-                value.set_deadline(deadline);
+                value.set_string(name, time, nullptr, deadline);
                 break;
             case kind::append:
                 value.rewrite_string(name, time);
@@ -132,22 +136,22 @@ public:
                 break;
             }
         });
-        const bool replaces = what == kind::set || what == kind::set_with_deadline || what == kind::append;
-        made.removed = replaces || what == kind::del || !is_alive ? before.content : 0;
-        made.adds = replaces || what == kind::incr || what == kind::sadd;
-        made.writes_deadline = replaces || what == kind::expire || what == kind::persist || !is_alive;
+        made.is_string = what == kind::set || what == kind::set_with_deadline || what == kind::append;
+        const bool clears = made.is_string || what == kind::del || !is_alive;
+        made.removed = clears ? before.content : 0;
+        made.adds = made.is_string || what == kind::incr || what == kind::sadd;
+        made.renews = what == kind::expire || what == kind::persist || (!is_alive && !made.is_string);
+        made.replaced = clears || made.renews ? before.renewals : 0;
+        made.replaced_spares = clears ? before.spares : 0;
+        made.covered = clears ? 0 : before.content | before.covered;
         if (what == kind::set_with_deadline || what == kind::expire) {
             made.deadline = deadline;
-        } else if (what == kind::append && is_alive) {
+        } else if (made.adds && what != kind::set && is_alive) {
             made.deadline = before.deadline;
+            made.leaves_spare = !made.is_string && made.deadline != never;
         }
-        // In the model, every command that writes a string without a deadline counts as SET.
-        made.what = replaces && made.deadline == never ? kind::set : what;
         writes_.push_back(made);
         joined_[node] |= write_set{1} << (writes_.size() - 1);
-        if (what == kind::del && before.deadline == never && expected(joined_[node]).deadline != never) {
-            writes_.back().writes_deadline = true;
-        }
     }
 
     /// Delivers one write of node `from` to node `to`: the oldest that `to` lacks. Returns false if there is none.
@@ -165,32 +169,41 @@ public:
 private:
     static constexpr std::size_t nodes = 3;
 
-    /// Applies the tested rule: a new deadline replaces all deadlines that the writing node had seen. Of the remaining
-    /// deadlines, the latest applies. A SET without a deadline counts as writing the deadline "never", but only while
-    /// its string exists.
+    /// Applies the rules of deadlines.hpp.
     [[nodiscard]] view expected(write_set joined) const {
+        view made;
         write_set removed = 0;
         write_set replaced = 0;
-        for (std::size_t i = 0; i < writes_.size(); ++i) {
-            if ((joined >> i & 1) != 0) {
-                removed |= writes_[i].removed;
-                replaced |= writes_[i].writes_deadline ? writes_[i].seen : 0;
-            }
-        }
-        view made;
+        write_set replaced_spares = 0;
+        std::array<bool, nodes> has_later_spare{};
         unix_milliseconds latest = 0;
-        for (std::size_t i = 0; i < writes_.size(); ++i) {
+        unix_milliseconds latest_spare = 0;
+        // Backwards, since only later writes affect a write.
+        for (std::size_t i = writes_.size(); i-- > 0;) {
             const write& each = writes_[i];
-            if ((joined >> i & 1) == 0) {
+            const write_set bit = write_set{1} << i;
+            if ((joined & bit) == 0) {
                 continue;
             }
-            const bool stands = (removed >> i & 1) == 0;
-            made.content |= each.adds && stands ? write_set{1} << i : 0;
-            if (each.writes_deadline && (replaced >> i & 1) == 0 && (each.what != kind::set || stands)) {
+            made.content |= each.adds ? bit & ~removed : 0;
+            const bool is_renewal = each.renews && (replaced & bit) == 0;
+            if (is_renewal || (each.is_string && ((removed | made.covered) & bit) == 0)) {
                 latest = std::max(latest, each.deadline);
             }
+            if (is_renewal) {
+                made.renewals |= bit;
+                made.covered |= each.covered;
+            }
+            if (each.leaves_spare && !std::exchange(has_later_spare[each.node], true) &&
+                (replaced_spares & bit) == 0) {
+                made.spares |= bit;
+                latest_spare = std::max(latest_spare, each.deadline);
+            }
+            removed |= each.removed;
+            replaced |= each.replaced;
+            replaced_spares |= each.replaced_spares;
         }
-        made.deadline = latest > 0 ? latest : never;
+        made.deadline = latest > 0 ? latest : latest_spare > 0 ? latest_spare : never;
         return made;
     }
 

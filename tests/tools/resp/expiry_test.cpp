@@ -364,7 +364,7 @@ BOOST_AUTO_TEST_CASE(a_key_that_was_persisted_in_time_is_not_deleted) {
 }
 
 BOOST_AUTO_TEST_CASE(late_additions_to_a_deleted_key_expire_at_its_deadline) {
-    // DEL keeps the deadline. Otherwise, the concurrent increment by peer `b` would never expire.
+    // DEL removes the deadline. Without its spare, the concurrent increment by peer `b` would never expire.
     two_peers cluster;
     cluster.a({"INCR", "k"});
     cluster.a({"PEXPIRE", "k", "5"});
@@ -448,6 +448,41 @@ BOOST_AUTO_TEST_CASE(the_counters_of_an_expired_hash_are_reset_in_steps_and_neve
         cluster.exchange();
         BOOST_TEST(cluster.b.keys.deleted() == (is_interrupted ? 0U : 1U));
         BOOST_TEST(cluster.both({"HLEN", "h"}) == (is_interrupted ? one : zero));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(only_writes_that_need_memory_justify_an_early_expiry) {
+    bench run({1, 10}, {.memory_max = 1000});
+    run.objects.set_memory_obstacle([] { return "Node 2 is absent."; });
+    run({"SET", "k", "v", "PX", "10"});
+    BOOST_TEST(run.objects.take_growth());
+    run.around.memory = 2000;
+    run({"PING"});
+    run({"GET", "k"});
+    run({"DEL", "k"});
+    BOOST_TEST(!run.objects.take_growth());
+    BOOST_TEST(run({"INCR", "k"}) ==
+               "-OOM command not allowed when used memory > 'maxmemory'. Node 2 is absent.\r\n");
+    BOOST_TEST(run.objects.take_growth());
+}
+
+BOOST_AUTO_TEST_CASE(a_renewal_counts_as_late_only_if_its_key_was_here) {
+    for (const std::string_view command : {"SET", "INCRBY", "SADD"}) {
+        two_peers cluster;
+        crdt::dot_vector joined;
+        cluster.a.objects.set_joined_dots(joined);
+        cluster.b({command, "k", "1"});
+        cluster.b({"PEXPIRE", "k", "5"});
+        cluster.a.join(cluster.b);
+        joined.advance(cluster.b.objects.self(), cluster.b.objects.dots().close());
+        BOOST_TEST(cluster.a.objects.late_renewals() == 0U);
+        cluster.b({"EXPIRE", "k", "50"});
+        cluster.b({"EXPIRE", "k", "60"});
+        cluster.pass(5);
+        cluster.a.clock.settled = cluster.a.clock.time;
+        cluster.sweep(cluster.a);
+        cluster.a.join(cluster.b);
+        BOOST_TEST(cluster.a.objects.late_renewals() == 1U);
     }
 }
 

@@ -7,7 +7,7 @@ Three peers go through 30 rolling restarts. Between restarts, clients increment 
 hashes at all peers. They also create and delete a million other keys. After the last restart, another million keys are
 created at once and then deleted. Finally, the cluster is compared with a fresh one that has the same content: the
 memory of each peer, the size of a state transfer and the duration of a SCAN may be at most 10 % greater. The test also
-checks the memory limit, and that a peer can return after it was removed from the cluster.
+checks the memory limit, and that a peer which was removed from the cluster stays out.
 """
 
 import math
@@ -147,30 +147,28 @@ def judge_return(given):
             away("PHOENIX.LINK", "DOWN", other)
         one("DEL", "deleted", "hits")
         within(10, lambda: peers[0].status()["gc"]["blocked_by"] == 3, "the status names the absent peer")
-        within(10, lambda: not refusal(one, [("PHOENIX.FORGET", 3)]), "the peer can be forgotten")
-        settle(peers[:2])
         away("INCRBY", "hits", 2)
         for other in (1, 2):
             away("PHOENIX.LINK", "UP", other)
-        within(20, lambda: peers[2].status()["gc"]["reloads"] == 1 and peers[2].answers(), "the peer loads again")
         until_equal([one, two, away], 10)
         found = away("MGET", "deleted", "hits")
         expect(found == [None, "2"], f"expected only the increment that the deletion had not seen, found {found}")
-        say("a peer that was forgotten hands over its writes, and brings no deleted key back")
+        settle(peers)
+        say("a peer that was cut off keeps its writes, and brings no deleted key back")
 
         def answer(client, *command):
             return str(refusal(client, [command]) or "OK")
 
         expect("is running" in answer(one, "PHOENIX.FORGET", 3), "expected a linked peer not to be forgotten")
-        expect("FOREVER, ACCEPT-LOSS or FORCE" in answer(one, "PHOENIX.FORGET", 3, "now"), "expected a syntax error")
+        expect("expected ACCEPT-LOSS or FORCE" in answer(one, "PHOENIX.FORGET", 3, "now"), "expected a syntax error")
         for other in (1, 2):
             away("PHOENIX.LINK", "DOWN", other)
         expect("force the removal" in answer(away, "PHOENIX.FORGET", 1), "expected a minority not to forget a peer")
-        within(10, lambda: answer(one, "PHOENIX.FORGET", 3, "FOREVER", "FORCE") == "OK", "the peer can be forgotten for good")
+        within(10, lambda: answer(one, "PHOENIX.FORGET", 3, "FORCE") == "OK", "the peer can be forgotten")
         for other in (1, 2):
             away("PHOENIX.LINK", "UP", other)
         within(20, lambda: "removed for good" in answer(away, "GET", "hits"), "the peer learns that it stays out")
-        say("a peer that was forgotten for good stays out")
+        say("a peer that was forgotten stays out")
 
 
 def judge_limit(given):

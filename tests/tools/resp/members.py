@@ -4,10 +4,11 @@
   members.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
 Three peers have a disk, and one has none. Each is told only the address of the peer that was started before it. A killed
-peer blocks the forgetting of a deleted key until it is removed. It then returns at another address, with a write that
-no other peer has. A second cluster checks WAIT, presence and LEAVE while peers are cut off or dead.
+peer blocks the forgetting of a deleted key until it is removed. It is then refused, until it returns at another address
+with an empty directory. A second cluster checks WAIT, presence and LEAVE while peers are cut off or dead.
 """
 
+import shutil
 import time
 
 import search_path  # noqa: F401
@@ -46,6 +47,15 @@ def expect_error(peer, words, *command):
     expect(words in str(found), f"expected {command} to fail with '{words}', found {found}")
 
 
+def refusal_at(peer):
+    """Returns the error with which a peer answers PING; an empty text if there is none."""
+    try:
+        ask(peer, "PING")
+    except (OSError, ReplyError) as error:
+        return str(error)
+    return ""
+
+
 def start(cluster, number, through, has_disk=True):
     disk = ("--data", cluster.folder / f"data{number}", "--durability", "disk") if has_disk else ()
     peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--raft-members", *disk))
@@ -75,18 +85,21 @@ def one_round(cluster, admin):
 
     for other in (1, 2, 3):
         ask(four, "PHOENIX.LINK", "DOWN", other)
-    ask(four, "SET", "unsent", "tea")
+    ask(four, "SET", "undelivered", "tea")
     four.kill()
     ask(two, "DEL", "deleted")
     until(lambda: list_of(two)["blocked_by"] == 4 and list_of(two)["pinned_bytes"] > 0, "peer 4 to block forgetting")
-    admin.expect(0, "Node 4 is removed.", "members", "remove", 4, at=two)
+    admin.expect(0, "Node 4 is removed for good.", "members", "remove", 4, at=two)
     until(lambda: list_of(two)["pinned_bytes"] == 0, "the deleted key to be forgotten")
 
+    four.start()
+    until(lambda: "removed for good" in refusal_at(four), "the removed peer to be refused")
+    four.kill()
+    shutil.rmtree(cluster.folder / "data4")
     four = start(cluster, 4, two)
     until_listed([one, two, three, four])
     for peer in (two, four):
-        until(lambda: until_served(peer, "EXISTS", "unsent") == 1, f"the write of the removed peer to reach {peer.name}")
-        expect(until_served(peer, "EXISTS", "deleted") == 0, f"expected the deleted key not to return at {peer.name}")
+        expect(until_served(peer, "EXISTS", "undelivered", "deleted") == 0, f"expected no key of the old directory at {peer.name}")
 
     ask(one, "SET", "last", "tea")
     ask(one, "PHOENIX.MEMBERS", "LEAVE")

@@ -8,7 +8,7 @@ foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'o
     'replies', 'health', 'moving_data', 'restore', 'diagnostics', 'copy_joins_production', 'volumes_moved', 'kills',
     'agreement', 'locks', 'prefixes', 'garbage_collection', 'metrics', 'large', 'members', 'access',
     'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'consensus_keys', 'placed_keys', 'slow_commands',
-    'client_memory', 'full_memory']
+    'client_memory', 'full_memory', 'absences']
   test('tools/resp/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
     suite: 'peers', is_parallel: false)
 endforeach

@@ -18,13 +18,17 @@ namespace {
 const replication::store_options all_packed{
     .clock = {}, .unpacked_objects_min = 0, .unpacked_objects_max = 0};
 
-/// Settles and packs all keys. Returns their deltas and states.
+/// Settles and packs all keys. Returns the live dots of their deltas, and their states. The delta of a SET in place also
+/// repeats the removal of the writer's earlier strings.
 std::vector<std::byte> end_turn(bench& peer) {
     crdt::byte_writer out;
     for (replication::stored_object* const each : peer.objects.sorted_pending()) {
-        each->write_pending(out);
+        crdt::byte_writer delta;
+        each->write_pending(delta);
+        crdt::decode<redis_value>(delta.bytes()).causal::write_content(out);
         peer.objects.settle(*each);
     }
+    peer.objects.dots().close();
     peer.objects.sweep_pending();
     peer.objects.pack({});
     for (std::size_t index = 0; index < peer.objects.indices(); ++index) {
@@ -98,6 +102,7 @@ BOOST_AUTO_TEST_CASE(writes_and_joins_in_place_give_the_bytes_and_replies_of_unp
         bench compact_follower({3, incarnation}, {}, all_packed);
         bench full_follower({3, incarnation});
         redis_value expected;
+        redis_value from_full;
         for (int step = 0; step < 30; ++step) {
             do {
                 const std::string text(random() % 16 == 0 ? 990 + random() % 40 : random() % 40, '1');
@@ -126,11 +131,18 @@ BOOST_AUTO_TEST_CASE(writes_and_joins_in_place_give_the_bytes_and_replies_of_unp
                     BOOST_TEST_REQUIRE((state.take() == crdt::encode(expected)));
                 }
             }
+            for (replication::stored_object* const each : full.objects.sorted_pending()) {
+                crdt::byte_writer delta;
+                each->write_pending(delta);
+                from_full.join(crdt::decode<redis_value>(delta.bytes()));
+            }
+            BOOST_TEST_REQUIRE((from_full == expected));
             BOOST_TEST_REQUIRE((end_turn(compact) == end_turn(full)));
             BOOST_TEST_REQUIRE((end_turn(compact_follower) == end_turn(full_follower)));
             BOOST_TEST_REQUIRE(compact_follower({"DBSIZE"}) == full_follower({"DBSIZE"}));
             if (full.objects.size() > 0 && full.objects.at(0).is_removed() && step % 2 == 0) {
                 BOOST_TEST_REQUIRE(compact.objects.collect(0) == full.objects.collect(0));
+                compact.objects.dots().forgotten = full.objects.dots().forgotten = full.objects.dots().floor;
             }
         }
     }

@@ -118,7 +118,7 @@ BOOST_AUTO_TEST_CASE(one_changed_field_of_10000_is_repaired_with_less_than_3_kb)
     BOOST_TEST(sizes.digest_bytes + sizes.delta_bytes < 3000U);
     BOOST_TEST((behind == ahead));
     // The copies are equal now, so the delta is empty.
-    BOOST_TEST(repair(ahead, behind).delta_bytes == 2U);
+    BOOST_TEST(repair(ahead, behind).delta_bytes == crdt::encode(redis_value()).size());
 }
 
 BOOST_AUTO_TEST_CASE(one_changed_counter_of_10000_is_repaired_with_less_than_3_kb) {

@@ -422,20 +422,48 @@ BOOST_AUTO_TEST_CASE(counting_fails_if_the_total_would_overflow) {
     BOOST_TEST(text(value) == std::to_string(INT64_MAX - 1));
 }
 
-BOOST_AUTO_TEST_CASE(malformed_counters_are_refused) {
-    const auto refused = [](const std::vector<int>& bytes) {
-        std::vector<std::byte> raw;
-        for (const int each : bytes) {
-            raw.push_back(static_cast<std::byte>(each));
+BOOST_AUTO_TEST_CASE(the_plain_form_agrees_with_the_value) {
+    const auto check = [](const redis_value& state, const redis_value& delta, bool is_plain_join) {
+        const std::vector<std::byte> state_bytes = crdt::encode(state);
+        const std::vector<std::byte> delta_bytes = crdt::encode(delta);
+        redis_value joined = state;
+        joined.join(delta);
+        redis_value::plain_form form;
+        redis_value::plain_form change;
+        BOOST_TEST_REQUIRE(crdt::detail::read_plain(state_bytes, form));
+        const bool is_plain = crdt::detail::read_plain(delta_bytes, change);
+        redis_value unpacked = state;
+        BOOST_TEST((is_plain && unpacked.join_plain(change)) == is_plain_join);
+        BOOST_TEST((unpacked == (is_plain_join ? joined : state)));
+        BOOST_TEST_REQUIRE((is_plain && form.join(change)) == is_plain_join);
+        if (is_plain_join) {
+            crdt::byte_writer found;
+            crdt::byte_writer expected;
+            crdt::detail::write_plain(found, form);
+            form.write_content(found);
+            expected.write_raw(crdt::encode(joined));
+            joined.write_content(expected);
+            BOOST_TEST((found.take() == expected.take()));
         }
-        BOOST_CHECK_THROW((void)crdt::decode<counter_totals>(raw), crdt::decode_error);
     };
-    refused({1, 1, 1, 1, 3, 3, 4});          // resets removed more than was counted
-    refused({1, 1, 1, 1, 0, 0});             // a replica that has counted nothing
-    refused({1, 1, 1, 1, 1, 0});             // flags for a number that is 0
-    refused({1, 1, 1, 1, 0x40, 1});          // unknown flags
-    refused({1, 2, 1, 1, 1, 5, 1, 1, 1, 5}); // one replica twice
-    refused({1, 0x7f});                      // more entries than bytes
+    redis_value string;
+    set(string, alice, "tea");
+    redis_value next = string;
+    check(string, set(next, alice, "milk"), true);
+    next = string;
+    check(string, change(next, alice, [](auto& value) { value.set_string("milk", at(2), nullptr, 9); }),
+          false);
+
+    redis_value counter;
+    change(counter, alice, [](auto& value) { value.start_anew(); });
+    incr(counter, alice, 5);
+    next = counter;
+    check(counter, incr(next, alice, -2), true);
+    // This delta also removes the renewal "never".
+    next = counter;
+    redis_value again = del(next, alice);
+    again.join(incr(next, alice));
+    check(counter, again, false);
 }
 
 BOOST_AUTO_TEST_CASE(the_slices_of_a_large_value_contain_all_of_its_parts) {
@@ -478,14 +506,15 @@ BOOST_AUTO_TEST_CASE(the_slices_contain_the_reset_of_a_counter_that_was_overwrit
     }
 }
 
-BOOST_AUTO_TEST_CASE(many_counted_fields_are_collected_without_a_copy_and_freed_in_steps) {
+BOOST_AUTO_TEST_CASE(many_counted_fields_are_tidied_in_place_and_freed_in_steps) {
     redis_value mine;
     for (int i = 0; i < 5000; ++i) {
         (void)hincrby(mine, bob, std::to_string(i), 3);
     }
     BOOST_TEST(!mine.has_garbage());
-    (void)hset(mine, bob, "7", "tea");
+    (void)hset(mine, alice, "7", "tea");
     BOOST_TEST(redis_value(mine).has_garbage());
+    BOOST_TEST(crdt::encode(mine.tidy(bob)).size() < 100U);
     crdt::slice_cursor cursor(crdt::slice_purpose::collect);
     const redis_value outline = mine.slice(cursor);
     BOOST_TEST(crdt::encode(outline).size() < 100U);
@@ -514,6 +543,7 @@ BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content)
     (void)del(lived, bob);
     BOOST_TEST(!lived.is_bottom());
     BOOST_TEST(content(lived).empty());
+    (void)lived.tidy(alice);
     // A write recreates the deleted key in `lived`. `fresh` gets only that write. Clients see no difference.
     redis_value fresh;
     fresh.join(sadd(lived, alice, "milk"));
@@ -543,23 +573,26 @@ BOOST_AUTO_TEST_CASE(copies_differ_in_content_if_each_lacks_a_different_one_of_t
 BOOST_AUTO_TEST_CASE(a_value_that_never_had_a_deadline_is_encoded_without_one) {
     const crdt::replica_id here{1, 10};
     redis_value value;
-    // The encoding: version, parts, context (6 bytes), field, count, dot (2), time (2), text (2).
-    BOOST_TEST(crdt::encode(set(value, here, "5")).size() == 16U);
+    // The encoding: version, context (6 bytes), slots, count, dot (2), time (2), text (2).
+    BOOST_TEST(crdt::encode(set(value, here, "5")).size() == 15U);
+    BOOST_TEST(crdt::encode(change(value, here, [](auto& editor) {
+                   editor.set_string("5", at(1), nullptr, 9);
+               })).size() == 16U);
     redis_value counter;
-    // The encoding: version, parts, count, replica (2 bytes), flags, total, amount.
+    // The encoding: version, context (6 bytes), slots, count, dot (2), age, total.
     incr(counter, here);
-    BOOST_TEST(crdt::encode(incr(counter, here)).size() == 8U);
-    BOOST_TEST(crdt::encode(counter).size() == 7U);
-    // start_anew() sets the deadline to "never". This adds one byte: the replica's number of deadline changes.
+    BOOST_TEST(crdt::encode(incr(counter, here)).size() == 13U);
+    BOOST_TEST(crdt::encode(counter).size() == 13U);
+    // start_anew() writes the renewal "never": count, dot (2), time, kind, covered strings.
     redis_value fresh;
     const redis_value started = change(fresh, here, [](auto& editor) {
         editor.start_anew();
         BOOST_TEST(editor.count(1));
     });
-    BOOST_TEST(crdt::encode(started).size() == 8U);
+    BOOST_TEST(crdt::encode(started).size() == 19U);
 }
 
-BOOST_AUTO_TEST_CASE(an_unknown_part_of_a_later_release_is_refused_with_a_clear_error) {
+BOOST_AUTO_TEST_CASE(unknown_slots_and_malformed_deadlines_are_refused_with_a_clear_error) {
     const auto refusal = [](std::vector<int> bytes) {
         std::vector<std::byte> raw;
         for (const int each : bytes) {
@@ -572,27 +605,13 @@ BOOST_AUTO_TEST_CASE(an_unknown_part_of_a_later_release_is_refused_with_a_clear_
         }
         return std::string("taken");
     };
-    // Unknown parts and slots (redis_value.hpp) are refused. This release has three slots: string, set and hash.
-    BOOST_TEST(refusal({1, 16, 0}).find("which a later release may know") != std::string::npos);
-    const std::string slot = refusal({1, 1, 1, 1, 1, 1, 0, 0, 8, 0});
-    BOOST_TEST(slot.find("found field 4, which a later release may know") != std::string::npos, slot);
-    // An empty part must be left out of the encoding.
-    BOOST_TEST(refusal({1, 2, 0}).find("a part that is not empty") != std::string::npos);
-}
-
-BOOST_AUTO_TEST_CASE(a_deleted_value_knows_who_wrote_it_until_it_is_forgotten) {
-    std::vector<redis_value> all(5);
-    set(all[0], alice, "tea");
-    incr(all[1], alice);
-    sadd(all[2], alice, "tea");
-    hset(all[3], alice, "cups", "two");
-    hincrby(all[4], alice, "cups", 2);
-    for (redis_value& each : all) {
-        del(each, bob);
-        BOOST_TEST((each.has_writes_of(alice) && !each.has_writes_of(carol)));
-        each.collect(redis_value(each), bob);
-        BOOST_TEST(!each.has_writes_of(alice));
-    }
+    const std::string slot = refusal({1, 1, 1, 1, 1, 0, 0, 64, 0});
+    BOOST_TEST(slot.find("found field 7, which a later release may know") != std::string::npos, slot);
+    // An empty slot must be left out of the encoding, and so must the deadline "never" of a string.
+    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 32, 0}).find("a field that is not empty") != std::string::npos);
+    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 5, 1, 0, 9}) == "taken");
+    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 5, 1, 0, 0}).find("a string with a deadline") !=
+               std::string::npos);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -99,12 +99,8 @@ void call::set(std::string_view key, std::string_view text, std::uint64_t deadli
     if (deadline == never && keys().replace_packed(key, text, time)) {
         return;
     }
-    keys().replace(key, [&](redis_value::editor& value) {
-        value.set_string(text, time, owner_of(text));
-        if (deadline != never) {
-            value.set_deadline(deadline);
-        }
-    });
+    keys().replace(
+        key, [&](redis_value::editor& value) { value.set_string(text, time, owner_of(text), deadline); });
 }
 
 void call::rewrite(std::string_view key, std::string_view text) {

@@ -178,15 +178,12 @@ void write(reply_writer& reply, const replication::gc_status& status) {
         .add("fold_blocked_by", status.fold_blocked_by)
         .add("collected_keys", status.collected_objects)
         .add("folded_keys", status.folded_objects)
-        .add("reloads", status.reloads)
-        .add("unsent_keys", std::uint64_t{status.unsent_deltas});
-    for (const auto& [name, ids] :
-         {std::pair("absent", &status.absent), std::pair("excluded", &status.excluded)}) {
-        reply_writer& list = out.name(name);
-        list.array(ids->size());
-        for (const std::uint64_t id : *ids) {
-            list.integer(static_cast<std::int64_t>(id));
-        }
+        .add("early_collections", status.early_collections)
+        .add("late_renewals", status.late_renewals);
+    reply_writer& absent = out.name("absent");
+    absent.array(status.absent.size());
+    for (const std::uint64_t id : status.absent) {
+        absent.integer(static_cast<std::int64_t>(id));
     }
     write(out.name("watermark"), status.watermark);
     out.write_to(reply);

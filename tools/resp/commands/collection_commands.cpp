@@ -104,11 +104,11 @@ steps store_value(call c, std::string_view key, copied_value* value, std::size_t
                 c.keys().edit(key, [&](redis_value::editor& target) {
                     value->type == redis_value::type::hash
                         ? target.set_field(element.key(), text, c.keys().stamp(), text.shared())
-                        : target.set_string(text, c.keys().stamp(), text.shared());
+                        : target.set_string(text, c.keys().stamp(), text.shared(), value->deadline);
                 });
             }
         }
-        if (is_new && value->deadline != never) {
+        if (is_new && value->deadline != never && value->type != redis_value::type::string) {
             c.set_deadline(key, value->deadline);
         }
         if (!value->elements.empty()) {

@@ -120,7 +120,7 @@ constexpr std::array commands{
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_with_unit<answer_ttl, unix_millis>, "generic",
             "Returns when a key expires, in milliseconds since 1970."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
-            "Removes a node that is down from the members: id [FOREVER|ACCEPT-LOSS] [FORCE]."},
+            "Removes a node that is down from the members: id [ACCEPT-LOSS] [FORCE]."},
     command{"phoenix.health", -1, administrative, 0, 0, 0, run_phoenix_health, "cluster",
             "Judges the whole cluster, as JSON or TEXT. With STOP, asks whether this peer may stop."},
     command{"phoenix.lag", 1, administrative, 0, 0, 0, run_phoenix_lag, "cluster",
@@ -129,8 +129,7 @@ constexpr std::array commands{
             "Cuts or heals the link to a peer: DOWN|UP id."},
     command{"phoenix.members", -2, administrative, 0, 0, 0, run_phoenix_members, "cluster",
             "Manages the Raft-managed member list: LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id "
-            "[FOREVER|ACCEPT-LOSS] "
-            "[FORCE]."},
+            "[ACCEPT-LOSS] [FORCE]."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
             "Begins or ends dialling a peer: ADD|REMOVE host:port."},
     command{"phoenix.presence", -3, none, 0, 0, 0, run_phoenix_presence, "cluster",
@@ -444,14 +443,14 @@ void executor::set_memory_max(std::size_t bytes) {
 }
 
 inline void executor::refuse_if_full(const command& what) {
-    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
-        peers_.used_memory() > options_.memory_max) [[unlikely]] {
-        const std::vector<node_id> absent = peers_.absent_members();
+    if (options_.memory_max == 0 || !what.has(command_flag::deny_oom)) {
+        return;
+    }
+    keys_->note_growth();
+    if (peers_.used_memory() > options_.memory_max) [[unlikely]] {
+        const std::string obstacle = keys_->memory_obstacle();
         refuse("OOM command not allowed when used memory > 'maxmemory'." +
-               (absent.empty() ? ""
-                               : " Expired and deleted keys cannot be freed in the absence of " +
-                                     replication::describe_nodes(absent) +
-                                     ". Bring absent peers back, or remove them from the member list."));
+               (obstacle.empty() ? "" : " " + obstacle));
     }
 }
 
@@ -539,11 +538,9 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
             using replication::errc;
             // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
             const bool may_retry = e.code() == errc::provisional_time || e.code() == errc::stopping;
-            const std::string code = e.code() == errc::storage_full     ? "MISCONF "
-                                     : e.code() == errc::reloading      ? "LOADING "
-                                     : e.code() == errc::members_absent ? "OOM "
-                                     : may_retry                        ? "TRYAGAIN "
-                                                                        : "ERR ";
+            const std::string code = e.code() == errc::storage_full ? "MISCONF "
+                                     : may_retry                    ? "TRYAGAIN "
+                                                                    : "ERR ";
             return code + e.what();
         });
     }

@@ -92,8 +92,6 @@ public:
     /// Calls node_admin::set_memory_max().
     virtual void set_memory_max(std::size_t /*bytes*/) {}
 
-    [[nodiscard]] virtual std::vector<node_id> absent_members() const { return {}; }
-
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
 

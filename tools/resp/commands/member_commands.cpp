@@ -40,22 +40,20 @@ void reply_members(const replication::members_status& now, const replication::gc
 
 struct removal_arguments {
     node_id node = 0;
-    replication::departure kind = replication::departure::for_now;
+    replication::departure kind = replication::departure::for_good;
     replication::removal_mode mode = replication::removal_mode::checked;
 };
 
-/// Parses `id [FOREVER|ACCEPT-LOSS] [FORCE]`, with the options in any order.
+/// Parses `id [ACCEPT-LOSS] [FORCE]`, with the options in any order.
 [[nodiscard]] removal_arguments parse_removal(std::span<const std::string_view> words) {
     removal_arguments parsed{peer_argument(words.front())};
     for (const std::string_view word : words.subspan(1)) {
-        if (equals_nocase(word, "forever")) {
-            parsed.kind = std::max(parsed.kind, replication::departure::for_good);
-        } else if (equals_nocase(word, "accept-loss")) {
+        if (equals_nocase(word, "accept-loss")) {
             parsed.kind = replication::departure::with_loss;
         } else if (equals_nocase(word, "force")) {
             parsed.mode = replication::removal_mode::forced;
         } else {
-            refuse("ERR expected FOREVER, ACCEPT-LOSS or FORCE after the id");
+            refuse("ERR expected ACCEPT-LOSS or FORCE after the id");
         }
     }
     return parsed;
@@ -94,7 +92,7 @@ change_members(replication::member_service& members, std::span<const std::string
         return members.remove(parsed.node, parsed.kind, replication::member_service::default_timeout,
                               parsed.mode);
     }
-    refuse("ERR expected PHOENIX.MEMBERS LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id [FOREVER|ACCEPT-LOSS] "
+    refuse("ERR expected PHOENIX.MEMBERS LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id [ACCEPT-LOSS] "
            "[FORCE]");
 }
 

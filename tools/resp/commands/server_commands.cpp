@@ -185,7 +185,6 @@ std::string describe_memory_use(const call& c, const replication::memory_status&
     };
     add("mem_keys", node.objects_used);
     add("mem_batch_logs", node.batches.used + node.auxiliary.shard_logs);
-    add("mem_unsent_changes", node.auxiliary.unsent);
     add("mem_transfers", node.auxiliary.transfers);
     add("mem_raft_logs", node.auxiliary.raft_logs);
     add("mem_disk_queue", node.journal.used);
@@ -326,6 +325,8 @@ void run_info(call& c) {
         text += line("phoenix_deleted_keys", status.gc.removed_objects);
         text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
         text += line("phoenix_gc_blocked_by", status.gc.blocked_by);
+        text += line("phoenix_early_expirations", c.owner.keys().early_expirations());
+        text += line("phoenix_late_renewals", status.gc.late_renewals);
     }
     if (section("Persistence")) {
         text += describe_persistence(c, status);

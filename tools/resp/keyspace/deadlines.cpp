@@ -2,173 +2,159 @@
 
 #include <algorithm>
 #include <iterator>
-#include <tuple>
+#include <string>
+#include <utility>
 
 namespace resp {
 
-void deadlines::entry::join(const entry& theirs) noexcept {
-    std::tie(number, at) = std::max(std::tuple(number, at), std::tuple(theirs.number, theirs.at));
-    strings = std::max(strings, theirs.strings);
+namespace {
+
+using crdt::detail::compact_dot;
+
+/// `never` is the most common time, and is written as 0.
+void write_deadline(crdt::byte_writer& out, unix_milliseconds time) {
+    out.write_varint(time == never ? 0 : time);
 }
 
-bool deadlines::entry::leq(const entry& theirs) const noexcept {
-    return std::tie(number, at) <= std::tie(theirs.number, theirs.at) && strings <= theirs.strings;
+[[nodiscard]] unix_milliseconds read_deadline(crdt::byte_reader& in) {
+    const unix_milliseconds time = in.read_varint(last_deadline, "a deadline");
+    return time == 0 ? never : time;
 }
 
-deadlines::entry deadlines::entry::since(const entry& before) const noexcept {
-    entry delta{replica};
-    if (std::tie(number, at) > std::tie(before.number, before.at)) {
-        delta.number = number;
-        delta.at = at;
-    }
-    if (strings > before.strings) {
-        delta.strings = strings;
-    }
-    return delta;
+} // namespace
+
+void expiring_text::write(crdt::byte_writer& out) const {
+    text.write(out);
+    write_deadline(out, deadline);
 }
 
-deadlines::deadlines(const deadlines& other)
-    : entries_(other.entries_ != nullptr ? std::make_unique<table>(*other.entries_) : nullptr) {}
-
-deadlines& deadlines::operator=(const deadlines& other) {
-    if (&other != this) {
-        *this = deadlines(other);
-    }
-    return *this;
+expiring_text expiring_text::read(crdt::byte_reader& in) {
+    return {crdt::shared_string::read(in), read_deadline(in)};
 }
 
-const deadlines::entry* deadlines::find(const crdt::replica_id& replica) const noexcept {
-    if (entries_ == nullptr) {
-        return nullptr;
-    }
-    const auto index = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
-    return index != entries_->end() && index->replica == replica ? &*index : nullptr;
+std::size_t deadline_entry::heap_bytes(crdt::heap_meter /*meter*/) const {
+    const auto count = static_cast<std::size_t>(std::ranges::distance(covered));
+    return count > 0 ? crdt::heap_meter::block(count * sizeof(crdt::dot_vector::entry)) : 0;
 }
 
-deadlines::entry& deadlines::entry_of(const crdt::replica_id& replica) {
-    if (entries_ == nullptr) {
-        entries_ = std::make_unique<table>();
-    }
-    const auto index = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
-    return index != entries_->end() && index->replica == replica ? *index
-                                                                 : *entries_->insert(index, entry{replica});
-}
-
-unix_milliseconds deadlines::find(const crdt::replica_id& replica, std::uint64_t number) const noexcept {
-    const entry* const found = find(replica);
-    return found != nullptr && found->number == number ? found->at : never;
-}
-
-bool deadlines::covers(const crdt::dot& string) const noexcept {
-    const entry* const found = find(string.replica);
-    return found != nullptr && found->strings >= string.counter;
-}
-
-void deadlines::write(const crdt::replica_id& here, std::uint64_t number, unix_milliseconds at,
-                      deadlines& delta) {
-    const entry written{here, number, at};
-    delta.entry_of(here).join(written);
-    entry_of(here).join(written);
-}
-
-void deadlines::cover(const crdt::dot& string, deadlines& delta) {
-    const entry covered{string.replica, 0, 0, string.counter};
-    delta.entry_of(string.replica).join(covered);
-    entry_of(string.replica).join(covered);
-}
-
-std::vector<crdt::replica_id> deadlines::writers() const {
-    std::vector<crdt::replica_id> all;
-    std::ranges::transform(entries(), std::back_inserter(all), &entry::replica);
-    return all;
-}
-
-void deadlines::collect(const crdt::replica_id& replica, const deadlines& stable) noexcept {
-    const entry* const mine = find(replica);
-    const entry* const earlier = stable.find(replica);
-    if (mine == nullptr || earlier == nullptr || !mine->leq(*earlier)) {
-        return;
-    }
-    entries_->erase(entries_->begin() + (mine - entries_->data()));
-    if (entries_->empty()) {
-        entries_.reset();
+void deadline_entry::write(crdt::byte_writer& out) const {
+    write_deadline(out, time);
+    crdt::write_value(out, is_spare);
+    if (!is_spare) {
+        covered.write(out);
     }
 }
 
-void deadlines::join(const deadlines& theirs) {
-    if (&theirs == this) {
-        return;
+deadline_entry deadline_entry::read(crdt::byte_reader& in) {
+    deadline_entry made{read_deadline(in), crdt::read_value<bool>(in)};
+    if (!made.is_spare) {
+        made.covered = crdt::dot_vector::read(in);
     }
-    for (const entry& each : theirs.entries()) {
-        entry_of(each.replica).join(each);
-    }
+    return made;
 }
 
-deadlines deadlines::delta_and_merge(const deadlines& theirs) {
-    deadlines fresh = theirs.delta_since(*this);
-    join(fresh);
-    return fresh;
-}
-
-deadlines deadlines::delta_since(const deadlines& theirs) const {
-    deadlines missing;
-    for (const entry& mine : entries()) {
-        const entry* const found = theirs.find(mine.replica);
-        const entry known = found != nullptr ? *found : entry{mine.replica};
-        if (!mine.leq(known)) {
-            missing.entry_of(mine.replica) = mine.since(known);
-        }
+unix_milliseconds deadline_store::latest(const strings& written) const {
+    unix_milliseconds time = 0;
+    for (const auto& each : inner_) {
+        time = each.value.is_spare ? time : std::max(time, each.value.time);
     }
-    return missing;
-}
-
-std::vector<deadlines> deadlines::decompose() const {
-    std::vector<deadlines> parts;
-    for (const entry& each : entries()) {
-        if (each.number > 0) {
-            parts.emplace_back().entry_of(each.replica) = {each.replica, each.number, each.at};
-        }
-        if (each.strings > 0) {
-            parts.emplace_back().entry_of(each.replica) = {each.replica, 0, 0, each.strings};
-        }
+    if (written.empty()) {
+        return time;
     }
-    return parts;
+    for (const auto& string : written.siblings()) {
+        const auto covers = [&](const auto& each) {
+            return string.by.counter <= each.value.covered.at(string.by.replica);
+        };
+        time = std::ranges::any_of(inner_, covers) ? time : std::max(time, string.value.deadline);
+    }
+    return time;
 }
 
-bool deadlines::leq(const deadlines& theirs) const noexcept {
-    return std::ranges::all_of(entries(), [&](const entry& mine) {
-        const entry* const found = theirs.find(mine.replica);
-        return found != nullptr && mine.leq(*found);
+unix_milliseconds deadline_store::latest_spare() const noexcept {
+    unix_milliseconds time = 0;
+    for (const auto& each : inner_) {
+        time = each.value.is_spare ? std::max(time, each.value.time) : time;
+    }
+    return time == 0 ? never : time;
+}
+
+bool deadline_store::renews_key_from(const crdt::dot_vector& joined, unix_milliseconds now) const noexcept {
+    return std::ranges::any_of(inner_, [&](const auto& each) {
+        return each.value.time > now && !each.value.covered.empty() && each.value.covered.leq(joined);
     });
 }
 
-void deadlines::write(crdt::byte_writer& out) const {
-    out.write_varint(entries().size());
-    for (const entry& each : entries()) {
-        crdt::write_value(out, each.replica);
-        out.write_varint(each.number);
-        out.write_varint(each.at);
-        out.write_varint(each.strings);
+void deadline_store::explain(crdt::explanation& facts, const crdt::causal_context& context) const {
+    for (const auto* const each : crdt::detail::siblings_by_dot(inner_, context)) {
+        const bool is_never = each->value.time == never;
+        const char* const why =
+            each->value.is_spare ? "ms since 1970, if no other deadline is left" : "ms since 1970";
+        facts.add(crdt::explanation::verdict::stands, is_never ? "never" : std::to_string(each->value.time),
+                  is_never ? "" : why, {context.expand(each->under)});
     }
 }
 
-deadlines deadlines::read(crdt::byte_reader& in) {
-    deadlines made;
-    for (std::size_t left = in.read_count(5, "deadlines"); left > 0; --left) {
-        const std::size_t at = in.position();
-        entry each{crdt::read_value<crdt::replica_id>(in)};
-        each.number = in.read_varint();
-        each.at = in.read_varint(last_deadline, "a deadline");
-        each.strings = in.read_varint();
-        if (made.entries_ != nullptr && each.replica <= made.entries_->back().replica) {
-            crdt::byte_reader::fail_at(at, "replicas in ascending order, each once");
+template <class Predicate>
+void deadline_store::editor::remove_if(Predicate&& is_removed) {
+    // Backwards, since an erasure moves the later entries.
+    for (std::size_t index = mine_.inner_.size(); index-- > 0;) {
+        const auto& each = mine_.inner_.begin()[index];
+        if (const compact_dot gone = each.under; is_removed(gone, each.value)) {
+            const compact_dot in_delta = edit_.in_delta(gone);
+            edit_.supersede(gone);
+            edit_.mine.removed.push_back(gone);
+            edit_.delta.removed.push_back(in_delta);
+            mine_.inner_.erase(gone);
+            delta_.inner_.erase(in_delta);
         }
-        if ((each.number == 0) != (each.at == 0) || (each.at == 0 && each.strings == 0)) {
-            crdt::byte_reader::fail_at(at, "a numbered deadline or the dot of a string");
-        }
-        made.entry_of(each.replica) = each;
     }
-    return made;
+}
+
+template <class Predicate>
+void deadline_store::editor::put(deadline_entry entry, Predicate&& is_replaced) {
+    deadline_entry copy = entry;
+    const compact_dot minted = edit_.mint();
+    remove_if(is_replaced);
+    mine_.inner_.insert(minted, std::move(copy));
+    edit_.mine.added.push_back(minted);
+    delta_.inner_.insert(edit_.in_delta(minted), std::move(entry));
+    edit_.delta.added.push_back(edit_.in_delta(minted));
+}
+
+void deadline_store::editor::renew(unix_milliseconds time, const strings& written) {
+    deadline_entry renewal{time};
+    for (const auto& [dot, replaced] : mine_.inner_) {
+        if (!replaced.is_spare && replaced.covered.empty()) {
+            renewal.covered.advance(edit_.context().replica(dot.slot()), dot.counter());
+        }
+        renewal.covered.merge(replaced.covered);
+    }
+    if (!written.empty()) {
+        for (const auto& each : written.siblings()) {
+            renewal.covered.advance(each.by.replica, each.by.counter);
+        }
+    }
+    put(std::move(renewal), [](compact_dot /*dot*/, const deadline_entry& each) { return !each.is_spare; });
+}
+
+void deadline_store::editor::leave_spare(unix_milliseconds time) {
+    put({time, true}, [this](compact_dot dot, const deadline_entry& each) {
+        return each.is_spare && dot.slot() == edit_.here();
+    });
+}
+
+void deadline_store::editor::clear() {
+    remove_if([](compact_dot /*dot*/, const deadline_entry& /*each*/) { return true; });
+}
+
+void deadline_store::editor::remove_own() {
+    remove_if([this](compact_dot dot, const deadline_entry& /*each*/) { return dot.slot() == edit_.here(); });
+}
+
+void deadline_store::editor::remove_closed(const crdt::dot_vector& ended, bool only_spares) {
+    remove_if([&](compact_dot dot, const deadline_entry& each) {
+        return (each.is_spare || !only_spares) && ended.is_closed(edit_.context().replica(dot.slot()));
+    });
 }
 
 } // namespace resp

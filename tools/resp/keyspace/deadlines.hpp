@@ -1,25 +1,24 @@
-// The deadlines that replicas have set for a key. Only each replica's last deadline is stored.
+// The deadlines of a key. They are stored under three kinds of dots:
 //
-// EXPIRE and PERSIST write the deadline of a key. Commands such as INCR and SADD write "never" when they
-// create a key. Each of these writes has a number. The key's counter (counter_totals.hpp) assigns the numbers, and
-// records which writes were replaced. This type stores the time that each write has set.
+// - A string has the deadline with which it was written, so SET needs only one dot, with or without an expiry.
+// - EXPIRE and PERSIST write a *renewal*. It replaces the renewals that its writer has seen, and *covers* the strings
+//   that its writer has seen, whose own deadlines then do not count. INCR, SADD and HSET write the renewal "never" if
+//   they create the key.
+// - If these commands add to a key that has a deadline, they leave a *spare* of it. A concurrent removal of the key
+//   takes the other deadlines with it, and the addition would otherwise last forever.
 //
-// A plain SET writes no deadline, so keys that never expire pay nothing for this feature. Instead, the new string
-// itself prevents the key from expiring, until a replica that has seen the string writes a deadline. From then on, the
-// string is called "covered". A string is identified by its dot (writer and sequence number).
+// The key's deadline is the latest of its renewals and uncovered strings. If it has none, it is the latest spare.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/unstable.hpp>
-
-#include <boost/container/small_vector.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
+#include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/strings.hpp>
 
 #include <cstdint>
 #include <limits>
-#include <memory>
-#include <span>
-#include <vector>
+#include <string_view>
+#include <variant>
 
 namespace resp {
 
@@ -34,81 +33,142 @@ inline constexpr unix_milliseconds never = std::numeric_limits<unix_milliseconds
 /// The latest deadline that can be written: Redis's limit.
 inline constexpr unix_milliseconds last_deadline = std::numeric_limits<std::int64_t>::max();
 
-class deadlines {
-public:
-    deadlines() = default;
-    deadlines(const deadlines& other);
-    deadlines(deadlines&&) noexcept = default;
-    deadlines& operator=(const deadlines& other);
-    deadlines& operator=(deadlines&&) noexcept = default;
-    ~deadlines() = default;
+/// A string, and the deadline with which it was written.
+struct expiring_text {
+    static constexpr bool is_canonical = true;
 
-    /// Returns the deadline set by the write with this `replica` and `number`, or `never` if none is stored for it.
-    [[nodiscard]] unix_milliseconds find(const crdt::replica_id& replica,
-                                         std::uint64_t number) const noexcept;
+    crdt::shared_string text;
+    unix_milliseconds deadline = never;
 
-    /// True if this string is covered: a replica has seen the string, and then written a deadline.
-    [[nodiscard]] bool covers(const crdt::dot& string) const noexcept;
+    // NOLINTNEXTLINE(google-explicit-constructor): size limits and explanations treat it as its text.
+    operator std::string_view() const noexcept { return text; }
 
-    /// Stores the deadline `at` (1 to `last_deadline`) for the write with this `number`. Joins the change into `delta`.
-    void write(const crdt::replica_id& here, std::uint64_t number, unix_milliseconds at, deadlines& delta);
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(text); }
 
-    /// Records that a string no longer prevents its key from expiring, and joins the change into `delta`.
-    void cover(const crdt::dot& string, deadlines& delta);
-
-    /// Returns the replicas that have an entry, sorted.
-    [[nodiscard]] std::vector<crdt::replica_id> writers() const;
-
-    /// Drops a replica's entry, unless the entry has changed since the earlier state `stable` (crdt/gc.hpp).
-    void collect(const crdt::replica_id& replica, const deadlines& stable) noexcept;
-
-    void join(const deadlines& theirs);
-    [[nodiscard]] deadlines delta_and_merge(const deadlines& theirs);
-    /// Returns the part of this state that `theirs` lacks.
-    [[nodiscard]] deadlines delta_since(const deadlines& theirs) const;
-    [[nodiscard]] std::vector<deadlines> decompose() const;
-    [[nodiscard]] bool leq(const deadlines& theirs) const noexcept;
-
-    [[nodiscard]] bool is_bottom() const noexcept { return entries_ == nullptr; }
-
-    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
-        return entries_ != nullptr
-                   ? crdt::heap_meter::block(sizeof(table)) + (entries_->size() > 1 ? meter(*entries_) : 0)
-                   : 0;
-    }
-
-    friend bool operator==(const deadlines& a, const deadlines& b) noexcept { return a.leq(b) && b.leq(a); }
+    friend bool operator==(const expiring_text&, const expiring_text&) = default;
 
     void write(crdt::byte_writer& out) const;
-    [[nodiscard]] static deadlines read(crdt::byte_reader& in);
+    [[nodiscard]] static expiring_text read(crdt::byte_reader& in);
+};
 
-private:
-    struct entry {
-        crdt::replica_id replica;
-        /// The number and the deadline of the replica's last write, ignoring writes of `never`. Both fields are 0 if
-        /// there was no such write.
-        std::uint64_t number = 0;
-        unix_milliseconds at = 0;
-        /// A string written by this replica is covered if its sequence number is at most this value.
-        std::uint64_t strings = 0;
+/// The timestamp of a string. Its encoding also tells whether a deadline follows the text, so that a string without
+/// one needs no further byte.
+struct string_stamp {
+    crdt::timestamp time;
+    bool has_deadline = false;
 
-        void join(const entry& theirs) noexcept;
-        [[nodiscard]] bool leq(const entry& theirs) const noexcept;
-        /// Returns the smallest delta that turns the entry `before` into this entry.
-        [[nodiscard]] entry since(const entry& before) const noexcept;
-    };
-
-    using table = boost::container::small_vector<entry, 1>;
-
-    [[nodiscard]] std::span<const entry> entries() const noexcept {
-        return entries_ != nullptr ? *entries_ : std::span<const entry>();
+    void write(crdt::byte_writer& out) const {
+        out.write_varint(time.wall_us);
+        out.write_varint(std::uint64_t{time.logical} << 1 | (has_deadline ? 1U : 0U));
     }
 
-    [[nodiscard]] const entry* find(const crdt::replica_id& replica) const noexcept;
-    [[nodiscard]] entry& entry_of(const crdt::replica_id& replica);
+    [[nodiscard]] static string_stamp read(crdt::byte_reader& in) {
+        constexpr std::uint64_t flagged_max = std::uint64_t{UINT32_MAX} << 1 | 1;
+        const std::uint64_t wall_us = in.read_varint();
+        const std::uint64_t flagged = in.read_varint(flagged_max, "the logical part of a timestamp");
+        return {{wall_us, static_cast<std::uint32_t>(flagged >> 1)}, (flagged & 1) != 0};
+    }
+};
 
-    /// Sorted by replica; null while there are no entries.
-    std::unique_ptr<table> entries_;
+} // namespace resp
+
+template <>
+struct phoenix::crdt::value_bytes<phoenix::crdt::detail::stamped<resp::expiring_text>> {
+    using stamped = detail::stamped<resp::expiring_text>;
+
+    static void write(byte_writer& out, const stamped& string) {
+        const bool has_deadline = string.value.deadline != resp::never;
+        resp::string_stamp{string.time, has_deadline}.write(out);
+        has_deadline ? string.value.write(out) : string.value.text.write(out);
+    }
+
+    static stamped read(byte_reader& in) {
+        const auto [time, has_deadline] = resp::string_stamp::read(in);
+        if (!has_deadline) {
+            return {time, {shared_string::read(in)}};
+        }
+        const std::size_t position = in.position();
+        stamped made{time, resp::expiring_text::read(in)};
+        if (made.value.deadline == resp::never) {
+            byte_reader::fail_at(position, "a string with a deadline");
+        }
+        return made;
+    }
+};
+
+namespace resp {
+
+/// A renewal or a spare.
+struct deadline_entry {
+    unix_milliseconds time = never;
+    bool is_spare = false;
+    /// The dots of the strings that a renewal covers, or the dot of the renewal with which its key was created. Empty in
+    /// that first renewal, and in a spare.
+    crdt::dot_vector covered = {};
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const;
+
+    friend bool operator==(const deadline_entry&, const deadline_entry&) = default;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static deadline_entry read(crdt::byte_reader& in);
+};
+
+/// The renewals and spares of a key, as a field of a crdt::composite.
+class deadline_store
+    : public crdt::detail::wrapped_store<deadline_store, crdt::detail::dot_fun<deadline_entry>> {
+public:
+    class editor;
+
+    using strings = crdt::causal_register_store<expiring_text>::view;
+    using operation = std::monostate;
+
+    /// A deadline alone does not make a key exist.
+    [[nodiscard]] bool is_present() const noexcept { return false; }
+
+    /// Returns the latest of the renewals and of the uncovered strings; 0 if there are none.
+    [[nodiscard]] unix_milliseconds latest(const strings& written) const;
+
+    /// Returns `never` if there is no spare.
+    [[nodiscard]] unix_milliseconds latest_spare() const noexcept;
+
+    /// True if a renewal lasts beyond `now`, and its key was created with dots in `joined`.
+    [[nodiscard]] bool renews_key_from(const crdt::dot_vector& joined, unix_milliseconds now) const noexcept;
+
+    void explain(crdt::explanation& facts, const crdt::causal_context& context) const;
+};
+
+class deadline_store::editor {
+public:
+    editor(deadline_store& mine, deadline_store& delta, crdt::detail::causal_edit& edit) noexcept
+        : mine_(mine), delta_(delta), edit_(edit) {}
+
+    /// Replaces all renewals, and covers these strings. The spares stay: the renewal, and a removal that follows it, can
+    /// overtake the additions that they belong to.
+    void renew(unix_milliseconds time, const strings& written);
+
+    /// Replaces this writer's spare. It needs a new dot even if the time is the same, since a concurrent removal may have
+    /// seen the old one.
+    void leave_spare(unix_milliseconds time);
+
+    void clear();
+
+    void remove_own();
+
+    /// Removes the entries of the writers that are closed in `ended`, or only their spares.
+    void remove_closed(const crdt::dot_vector& ended, bool only_spares);
+
+private:
+    template <class Predicate>
+    void remove_if(Predicate&& is_removed);
+
+    /// Stores `entry` under a new dot, and removes the older entries for which is_replaced(dot, entry) is true.
+    template <class Predicate>
+    void put(deadline_entry entry, Predicate&& is_replaced);
+
+    deadline_store& mine_;
+    deadline_store& delta_;
+    crdt::detail::causal_edit& edit_;
 };
 
 } // namespace resp

@@ -17,8 +17,12 @@ public:
     /// The cluster time. It is constant while a command runs, but advances when a long command pauses (steps.hpp).
     [[nodiscard]] virtual unix_milliseconds now() const = 0;
 
-    /// A past cluster time. Every known node has received all changes made by known nodes before this time.
+    /// A past cluster time. Every known node has received all changes made by known nodes before this time. While
+    /// writes are about to be refused, absent nodes may be left out: see replication::unstable::expiry_time().
     [[nodiscard]] virtual unix_milliseconds stable_time() const = 0;
+
+    /// Like stable_time(), but never leaves out a node.
+    [[nodiscard]] virtual unix_milliseconds complete_time() const { return stable_time(); }
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.
     [[nodiscard]] virtual unix_milliseconds wall_time() const = 0;

@@ -107,12 +107,27 @@ void keyspace::changed_remotely(const replication::stored_object& object) noexce
             }
             return;
         }
+        check_late_renewal(object);
         const std::size_t before = expired_.size();
         note_object(object);
         swept_elsewhere_ += object.is_removed() && expired_.size() < before ? 1U : 0U;
     } catch (const std::bad_alloc&) {
         // The key was changed, but the counts are not up to date. The next change of the key corrects them.
         has_missed_note_ = true;
+    }
+}
+
+void keyspace::check_late_renewal(const replication::stored_object& object) {
+    const noted_key noted = object.index() < noted_.size() ? noted_[object.index()] : noted_key();
+    const crdt::dot_vector* const joined = objects_.joined_dots();
+    // A renewal that has only overtaken the creation of its key is not late.
+    if (noted.types == 0 && noted.is_indexed == 0 && &object.type() == &type_ && joined != nullptr &&
+        !objects_.is_unread()) {
+        const value_view value(object);
+        if (!value->deadline_entries().empty() &&
+            value->deadline_entries().renews_key_from(*joined, clock_.now())) {
+            objects_.note_late_renewal();
+        }
     }
 }
 
@@ -263,6 +278,7 @@ bool keyspace::sweep(bool is_memory_short) {
         return false;
     }
     const unix_milliseconds limit = is_memory_short ? clock_.stable_time() : sweep_limit();
+    const unix_milliseconds complete = expired_.size() > 0 ? clock_.complete_time() : 0;
     while (done < sweep_size) {
         const auto index = expired_.pop(limit);
         if (!index) {
@@ -278,7 +294,9 @@ bool keyspace::sweep(bool is_memory_short) {
             ++done;
         } else if (value->types() > 0 && has_expired(*value) && value->deadline() <= limit) {
             done += 1 + value->set().size() + value->field_count();
+            const bool is_early = value->deadline() > complete;
             change<false>(object.key(), [](redis_value::editor& gone) { gone.remove_expired(); });
+            early_expirations_ += is_early && objects_.at(*index).is_removed() ? 1U : 0U;
             note_object(objects_.at(*index));
         } else {
             ++done;

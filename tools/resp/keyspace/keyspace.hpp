@@ -6,7 +6,7 @@
 //
 // A deleted key remains as an empty object (a tombstone) until the node forgets it. An expired key is hidden at its
 // deadline, but stays stored. sweep() deletes it once all known nodes have received the changes that were made before
-// the deadline. A keyspace must not outlive the store or the clock. Not thread-safe.
+// the deadline, or earlier if writes need its memory (expiry_clock::stable_time()). A keyspace must not outlive the store or the clock. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/unstable.hpp>
@@ -19,6 +19,7 @@
 #include <deque>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -81,8 +82,8 @@ public:
     /// Like replace() with set_string() alone, for a packed string that this peer wrote. Otherwise, returns false.
     [[nodiscard]] bool replace_packed(std::string_view key, std::string_view text,
                                       const crdt::timestamp& time) {
-        const auto set = [&](redis_value::plain_form& value, const crdt::used_numbers& start) {
-            return value.set_string(self(), start, text, time);
+        const auto set = [&](redis_value::plain_form& value, crdt::dot_clock& dots) {
+            return value.set_string(dots, text, time);
         };
         return text.size() < phoenix::replication::stored_object::packed_bytes_max &&
                objects_.change_packed<redis_value>(type_, key, set);
@@ -125,6 +126,12 @@ public:
     /// The size of the largest command or block that may write, in bytes.
     [[nodiscard]] std::uint64_t write_bytes_max() const noexcept { return objects_.value_limit().bytes_max; }
 
+    /// Records a write that needs memory, even a refused one. Only such writes let keys expire without absent peers.
+    void note_growth() noexcept { objects_.note_growth(); }
+
+    /// A sentence about memory that waits for absent peers. Usually empty.
+    [[nodiscard]] std::string memory_obstacle() const { return objects_.memory_obstacle(); }
+
     /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
     void keep_together() noexcept { objects_.keep_together(); }
 
@@ -157,6 +164,9 @@ public:
         hide_expired(hidden_at_once);
         return expirations_;
     }
+
+    /// Number of expired keys that sweep() has deleted without waiting for an absent peer.
+    [[nodiscard]] std::uint64_t early_expirations() const noexcept { return early_expirations_; }
 
     /// Number of keys that have expired and are not deleted yet.
     [[nodiscard]] std::size_t expired() {
@@ -258,6 +268,8 @@ private:
 
     void changed_remotely(const phoenix::replication::stored_object& object) noexcept override;
     void erasing(const phoenix::replication::stored_object& object) noexcept override;
+    /// Counts a renewal that has arrived for a key that this peer had deleted. Call it before note_object().
+    void check_late_renewal(const phoenix::replication::stored_object& object);
     /// Brings the counts up to date after a change of this object.
     void note_object(const phoenix::replication::stored_object& object);
     void note(std::size_t index, const summary& now);
@@ -297,6 +309,7 @@ private:
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     std::uint64_t expirations_ = 0;
+    std::uint64_t early_expirations_ = 0;
     unix_milliseconds hidden_until_ = 0;
     /// After the time was set back: the keys below this index may be in `expired_` although they have not expired.
     std::size_t unchecked_ = 0;

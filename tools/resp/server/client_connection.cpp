@@ -430,6 +430,7 @@ net::task<bool> client_connection::wait_for_memory(std::size_t added, std::size_
     cluster& peers = all_.run.peers();
     const net::monotonic_time due = net::later(loop_.now(), memory_wait_max);
     while (peers.used_memory() + added > bound) {
+        all_.run.keys().note_growth();
         // The buffers of earlier requests count until they are released.
         if (replication::unstable::buffers(all_.node).release_some()) {
             co_await net::next_turn();

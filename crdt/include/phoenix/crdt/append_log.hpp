@@ -35,7 +35,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
-#include <limits>
 #include <memory>
 #include <span>
 #include <utility>
@@ -232,7 +231,6 @@ public:
     void link(const log_position& where, std::uint64_t previous);
     void unlink(const log_position& where);
     void drop(const version_vector& trimmed);
-    void keep_only(std::span<const replica_id> writers);
 
     /// Precondition: the entry is linked.
     [[nodiscard]] std::uint64_t previous(const log_position& where) const;
@@ -300,7 +298,7 @@ public:
         void trim(const log_cursor& seen) { this->delta().join(this->state().trim(seen)); }
     };
 
-    /// Throws errc::limit_exceeded if the Lamport time has reached 2^64 - 1.
+    /// Throws errc::limit_exceeded if the Lamport time has reached 2^46.
     append_log append(const replica_id& here, Entry entry) { return append_slot(here, std::move(entry)); }
 
     /// A compile error with advice, for a function that takes the state where it should take an editor.
@@ -363,32 +361,16 @@ public:
 
     [[nodiscard]] bool is_removed() const noexcept { return empty(); }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {.dots = start_}; }
-
-    void start_above(const used_numbers& used) noexcept { start_ = std::max(start_, used.dots); }
-
     [[nodiscard]] bool has_garbage() const { return chains_.evidence_in(trimmed_).size() < trimmed_.size(); }
 
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
-        return trimmed_.at(writer) > 0 || chains_.latest(writer) > 0;
-    }
-
-    void collect(const append_log& stable, const replica_id& here) {
+    void collect(const append_log& stable, const replica_id& /*here*/) {
         version_vector later = chains_.evidence_in(trimmed_);
         for (const version_vector::entry each : trimmed_) {
             if (each.counter > stable.trimmed_.at(each.replica)) {
                 later.advance(each.replica, each.counter);
             }
         }
-        start_ = std::max(start_, trimmed_.at(here));
         trimmed_ = std::move(later);
-    }
-
-    void keep_only(std::span<const replica_id> writers) {
-        entries_.erase_if(
-            [](const position& /*where*/) { return true; },
-            [&](const position& where) { return !std::ranges::binary_search(writers, where.second); });
-        chains_.keep_only(writers);
     }
 
     [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const { return size() > unsliced_entries_max; }
@@ -532,6 +514,9 @@ private:
     template <class...>
     friend class detail::converter;
 
+    /// A time raises the writer's dot_clock, and must leave room for the dots of other objects.
+    static constexpr std::uint64_t time_max = detail::max_counter / 2 + 1;
+
     using position = detail::log_position;
     using table = detail::shared_chunks<position, value_slot<Entry>>;
 
@@ -570,7 +555,7 @@ private:
 
     append_log append_slot(const replica_id& here, value_slot<Entry> entry) {
         detail::expect_within_limit(entry);
-        const position next{next_time(), here};
+        const position next{next_time(here), here};
         append_log delta;
         std::uint64_t previous = chains_.latest(here);
         if (previous == 0 && trimmed_.at(here) > 0) {
@@ -614,13 +599,13 @@ private:
         return latest;
     }
 
-    [[nodiscard]] std::uint64_t next_time() const {
-        const std::uint64_t latest =
-            std::max({start_, latest_trimmed(), empty() ? 0 : entries_.last_key().first});
-        if (latest == std::numeric_limits<std::uint64_t>::max()) {
-            throw_error(errc::limit_exceeded, "appending to a log: expected a Lamport time below 2^64 - 1");
+    [[nodiscard]] std::uint64_t next_time(const replica_id& here) const {
+        const std::uint64_t latest = std::max(latest_trimmed(), empty() ? 0 : entries_.last_key().first);
+        if (latest >= time_max) {
+            throw_error(errc::limit_exceeded, "appending to a log: expected a Lamport time below 2^46");
         }
-        return latest + 1;
+        // A writer's entries are trimmed from the oldest on, so its latest one is here if any is.
+        return dot_clock::take_numbers(here, latest, chains_.latest(here) > 0);
     }
 
     /// Calls visit(index, entry) for each entry that `other` lacks.
@@ -648,7 +633,6 @@ private:
     table entries_;
     /// Has the same positions as `entries_`.
     detail::log_chains chains_;
-    std::uint64_t start_ = 0;
 };
 
 } // namespace phoenix::crdt

@@ -107,6 +107,10 @@ public:
         return over([&](const auto&... each) { return (... || detail::may_compact(fields_.*each.member)); });
     }
 
+    [[nodiscard]] bool may_tidy() const noexcept {
+        return over([&](const auto&... each) { return (... || detail::may_tidy(fields_.*each.member)); });
+    }
+
     [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
         requires has_counters
     {
@@ -123,10 +127,22 @@ public:
     /// See causal::join_register().
     template <class Form, class Store>
     [[nodiscard]] bool join_register(Form& delta, causal_context& context, Store Fields::* member) {
-        // The delta could also remove dots of other fields.
-        const int filled =
-            over([&](const auto&... each) { return (0 + ... + ((fields_.*each.member).empty() ? 0 : 1)); });
-        return filled == 1 && (fields_.*member).join_register(delta, context);
+        // The delta could also remove dots of other fields. Collections are not searched for them.
+        const auto is_untouched = [&](const auto& store) {
+            if (static_cast<const void*>(&store) == &(fields_.*member) || store.empty()) {
+                return true;
+            }
+            bool is_removed = detail::nested_keys(store) > 0;
+            if (!is_removed) {
+                store.for_each_dot([&](detail::compact_dot each) {
+                    is_removed = is_removed || (context.replica(each.slot()) == delta.dots.writer &&
+                                                each.counter() >= delta.dots.first);
+                });
+            }
+            return !is_removed;
+        };
+        return over([&](const auto&... each) { return (... && is_untouched(fields_.*each.member)); }) &&
+               (fields_.*member).join_register(delta, context);
     }
 
     void write(byte_writer& out, const detail::slot_ranks& ranks) const {
@@ -230,6 +246,20 @@ public:
         over([&](const auto&... each) { (..., reset_one(each.member)); });
     }
 
+    /// Resets all other fields.
+    template <class Store>
+    void reset_except(Store Fields::* kept) {
+        const auto reset_other = [&]<class Other>(Other Fields::* member) {
+            if constexpr (std::is_same_v<Other, Store>) {
+                if (member == kept) {
+                    return;
+                }
+            }
+            reset_one(member);
+        };
+        over([&](const auto&... each) { (..., reset_other(each.member)); });
+    }
+
     void apply(const operation& what) {
         if (std::holds_alternative<typename operations::reset>(what)) {
             reset();
@@ -238,7 +268,7 @@ public:
         }
     }
 
-    /// Called by causal::prepare_fold() and complete_fold().
+    /// Called by causal::tidy() and fold().
     void fold(detail::fold_pass& pass) {
         over([&](const auto&... each) { (..., fold_one(each.member, pass)); });
     }

@@ -8,20 +8,19 @@
 // The deadline covers the whole state. A new deadline replaces all deadlines that its writer has seen. Among concurrent
 // deadlines, the latest wins; `never` is later than all others. A change to a new, removed or expired state first
 // clears the state and sets its deadline to `never`. Data that arrives afterwards is visible, even if another replica
-// wrote it before the expiry. The type reads no clock; times may have any unit.
+// wrote it before the expiry. A state that becomes empty loses its deadline, but a concurrent write keeps the deadline
+// under which it was made (detail/deadlines.hpp). The type reads no clock; times may have any unit.
 #pragma once
 
 #include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/crdt/detail/deadlines.hpp>
 #include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
-#include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/slice.hpp>
 
-#include <algorithm>
+#include <cstddef>
 #include <cstdint>
-#include <limits>
-#include <span>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -36,27 +35,15 @@ struct digest_of : std::type_identity<T> {};
 template <decomposable T>
 struct digest_of<T> : std::type_identity<typename T::digest_type> {};
 
-using deadlines = mv_register<std::uint64_t>;
-
-inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
-
-/// Writes a register that was never written: it has no replicas, and no values.
-inline void write_unset_deadline(byte_writer& out) {
-    out.write_varint(0);
-    out.write_varint(0);
-}
-
-/// The plain form (plain_form.hpp) of an expiring<T>. Its deadline is either unset, or `never`.
+/// The plain form (plain_form.hpp) of an expiring<T>. Its deadline is either unset, or the initial `never`.
 template <class T>
 struct plain_expiring {
     [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
         if (!value.read(in)) {
             return false;
         }
-        if (constexpr std::size_t unset_bytes = 2; in.remaining() == unset_bytes) {
-            return in.read_varint() == 0 && in.read_varint() == 0;
-        }
-        return deadline.read(in) && in.read_varint() == no_expiry;
+        // Both an unset deadline and the entry of the initial one are two zeros.
+        return (in.remaining() == 2 || deadline.read(in)) && in.read_varint() == 0 && in.read_varint() == 0;
     }
 
     [[nodiscard]] bool sets_deadline() const noexcept { return deadline.last != 0; }
@@ -68,10 +55,10 @@ struct plain_expiring {
     void write(byte_writer& out) const {
         value.write(out);
         if (!sets_deadline()) {
-            return write_unset_deadline(out);
+            return deadlines::write_bottom(out);
         }
         deadline.write(out);
-        out.write_varint(no_expiry);
+        deadline_entry().write(out);
     }
 
     void write_content(byte_writer& out) const {
@@ -85,29 +72,6 @@ struct plain_expiring {
 
 } // namespace detail
 
-// The register of the deadlines is compiled once, in expiring.cpp.
-extern template void causal<detail::deadlines, detail::deadlines::store_type>::join(const detail::deadlines&);
-extern template detail::deadlines
-causal<detail::deadlines, detail::deadlines::store_type>::delta_and_merge(const detail::deadlines&);
-extern template bool
-causal<detail::deadlines, detail::deadlines::store_type>::leq(const detail::deadlines&) const;
-extern template causal_digest
-causal<detail::deadlines, detail::deadlines::store_type>::digest(std::uint64_t) const;
-extern template detail::deadlines
-causal<detail::deadlines, detail::deadlines::store_type>::delta_since(const causal_digest&) const;
-extern template detail::deadlines
-causal<detail::deadlines, detail::deadlines::store_type>::remove_all(const replica_id&);
-extern template bool causal<detail::deadlines, detail::deadlines::store_type>::has_garbage() const;
-extern template void
-causal<detail::deadlines, detail::deadlines::store_type>::collect(const detail::deadlines&,
-                                                                  const replica_id&);
-extern template void
-    causal<detail::deadlines, detail::deadlines::store_type>::keep_only(std::span<const replica_id>);
-extern template void causal<detail::deadlines, detail::deadlines::store_type>::write(byte_writer&) const;
-extern template detail::deadlines
-causal<detail::deadlines, detail::deadlines::store_type>::read(byte_reader&);
-extern template detail::deadlines mv_register<std::uint64_t>::set(const replica_id&, std::uint64_t);
-
 template <removable T>
 class expiring {
 public:
@@ -116,6 +80,7 @@ public:
     using plain_form = detail::plain_expiring<T>;
 
     static constexpr bool has_tombstones = keeps_tombstones<T>;
+    static constexpr bool forgets_alone = crdt::forgets_alone<T>;
     static constexpr std::uint64_t never = detail::no_expiry;
 
     /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.
@@ -130,11 +95,9 @@ public:
     /// True if readers see anything at this time.
     [[nodiscard]] bool exists(std::uint64_t now) const { return !is_removed() && now < deadline(); }
 
-    [[nodiscard]] std::uint64_t deadline() const {
-        std::uint64_t latest = deadline_.is_removed() ? never : 0;
-        deadline_.store().for_each_value([&](std::uint64_t each) { latest = std::max(latest, each); });
-        return latest;
-    }
+    [[nodiscard]] std::uint64_t deadline() const noexcept { return deadline_.latest(); }
+
+    [[nodiscard]] const detail::deadlines& deadlines() const noexcept { return deadline_; }
 
     /// Calls change(state), which changes the state and returns its delta.
     template <class Change>
@@ -152,95 +115,94 @@ public:
         if (!exists(now)) {
             start_anew(here, delta);
         }
-        update_existing(delta, std::forward<Update>(update));
+        update_existing(here, delta, std::forward<Update>(update));
     }
 
     /// The two steps of update(). start_anew() clears the state and its deadline, and joins that change into `delta`.
     void start_anew(const replica_id& here, expiring& delta);
 
     template <class Update>
-    void update_existing(expiring& delta, Update&& update) {
-        std::forward<Update>(update)(value_, delta.value_);
+    void update_existing(const replica_id& here, expiring& delta, Update&& update) {
+        try {
+            std::forward<Update>(update)(value_, delta.value_);
+        } catch (...) {
+            // The changes that were made until then stay.
+            follow_write(here, delta);
+            throw;
+        }
+        if (deadline() != never || is_removed()) [[unlikely]] {
+            follow_write(here, delta);
+        }
     }
 
     /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
     expiring expire_at(const replica_id& here, std::uint64_t time);
 
-    // --- The requirements of removable, retiring and foldable (gc.hpp).
+    // --- The requirements of gc.hpp.
 
-    /// Keeps the deadline, so that data that arrives late expires too.
     [[gnu::cold]] expiring remove_all(const replica_id& here) {
         expiring delta;
         delta.value_ = value_.remove_all(here);
+        deadline_.clear(here, delta.deadline_);
         return delta;
     }
 
     [[nodiscard]] bool is_removed() const noexcept { return value_.is_removed(); }
 
-    [[nodiscard]] used_numbers start() const noexcept {
-        used_numbers both = value_.start();
-        both.raise(deadline_.start());
-        return both;
+    [[nodiscard]] bool has_garbage() const {
+        return value_.has_garbage() || deadline_.has_garbage() || (is_removed() && !deadline_.empty());
     }
 
-    void start_above(const used_numbers& used) noexcept {
-        value_.start_above(used);
-        deadline_.start_above(used);
-    }
-
-    void write_start(byte_writer& out) const {
-        crdt::write_start(out, value_);
-        crdt::write_start(out, deadline_);
-    }
-
-    void read_start(byte_reader& in) {
-        crdt::read_start(in, value_);
-        crdt::read_start(in, deadline_);
-    }
-
-    [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
-
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const
-        requires attributable<T>
-    {
-        return value_.has_writes_of(writer) || deadline_.has_writes_of(writer);
-    }
-
-    void collect(const expiring& stable, const replica_id& here) {
-        value_.collect(stable.value_, here);
+    [[gnu::cold]] expiring collect(const expiring& stable, const replica_id& here) {
+        expiring delta;
+        delta.value_ = crdt::collect(value_, stable.value_, here);
         deadline_.collect(stable.deadline_, here);
+        return delta;
     }
 
-    [[gnu::cold]] expiring retire(const replica_id& here, const expiring& stable) {
+    [[gnu::cold]] void forget(const expiring& earlier, const dot_vector& watermark)
+        requires watermarked<T>
+    {
+        value_.forget(earlier.value_, watermark);
+        deadline_.forget(earlier.deadline_, watermark);
+    }
+
+    [[nodiscard, gnu::cold]] expiring forgotten(const dot_vector& watermark) const
+        requires watermarked<T>
+    {
         expiring delta;
-        // The states are equal. Unlike ==, leq() is compiled for each type anyway.
-        if (is_removed() && leq(stable) && stable.leq(*this)) {
-            delta.deadline_ = deadline_.remove_all(here);
+        delta.value_ = value_.forgotten(watermark);
+        delta.deadline_ = deadline_.forgotten(watermark);
+        return delta;
+    }
+
+    [[nodiscard, gnu::cold]] expiring forgotten(const dot_vector& watermark, const expiring& other) const
+        requires watermarked<T>
+    {
+        expiring delta;
+        delta.value_ = value_.forgotten(watermark, other.value_);
+        delta.deadline_ = deadline_.forgotten(watermark, other.deadline_);
+        return delta;
+    }
+
+    [[gnu::cold]] expiring tidy(const replica_id& here) {
+        expiring delta;
+        if constexpr (tidyable<T>) {
+            delta.value_ = value_.tidy(here);
         }
-        if constexpr (retiring<T>) {
-            delta.value_ = value_.retire(here, stable.value_);
+        if (is_removed()) {
+            deadline_.tidy(here, delta.deadline_);
         }
         return delta;
     }
 
-    void keep_only(std::span<const replica_id> writers) {
-        value_.keep_only(writers);
-        deadline_.keep_only(writers);
-    }
-
-    expiring prepare_fold(const replica_id& here)
-        requires foldable<T>
-    {
+    /// Also drops the spares of the ended replicas, so T need not be foldable.
+    [[gnu::cold]] expiring fold(const replica_id& here, const dot_vector& ended) {
         expiring delta;
-        delta.value_ = value_.prepare_fold(here);
-        return delta;
-    }
-
-    expiring complete_fold(const replica_id& here)
-        requires foldable<T>
-    {
-        expiring delta;
-        delta.value_ = value_.complete_fold(here);
+        if constexpr (foldable<T>) {
+            delta.value_ = value_.fold(here, ended);
+        }
+        deadline_.fold(here, ended, is_removed(), delta.deadline_);
         return delta;
     }
 
@@ -333,11 +295,7 @@ public:
 
     void write(byte_writer& out) const {
         write_value(out, value_);
-        if (deadline_.context().slot_count() == 0) {
-            detail::write_unset_deadline(out);
-        } else {
-            deadline_.write(out);
-        }
+        deadline_.write(out);
     }
 
     void write_content(byte_writer& out) const {
@@ -367,6 +325,15 @@ private:
     template <class...>
     friend class detail::converter;
 
+    /// Removes the deadline after a write that has emptied the state, and leaves a spare of it after any other.
+    [[gnu::noinline]] void follow_write(const replica_id& here, expiring& delta) {
+        if (is_removed()) {
+            deadline_.clear(here, delta.deadline_);
+        } else if (deadline() != never && !crdt::is_bottom(delta.value_)) {
+            deadline_.leave_spare(here, delta.deadline_);
+        }
+    }
+
     T value_;
     detail::deadlines deadline_;
 };
@@ -374,22 +341,20 @@ private:
 template <removable T>
 expiring<T> expiring<T>::expire_at(const replica_id& here, std::uint64_t time) {
     expiring delta;
-    delta.deadline_ = deadline_.set(here, time);
+    deadline_.renew(here, time, delta.deadline_);
     return delta;
 }
 
 template <removable T>
 void expiring<T>::join(const expiring& theirs) {
     value_.join(theirs.value_);
-    if (theirs.deadline_.context().slot_count() != 0) {
-        deadline_.join(theirs.deadline_);
-    }
+    deadline_.join(theirs.deadline_);
 }
 
 template <removable T>
 void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
     delta.value_.join(value_.remove_all(here));
-    delta.deadline_.join(deadline_.set(here, never));
+    deadline_.start(here, delta.deadline_);
 }
 
 } // namespace phoenix::crdt

@@ -22,7 +22,7 @@ struct explanation {
     enum class verdict : std::uint8_t {
         stands, ///< in effect
         loses,  ///< present, but hidden
-        gone,   ///< removed or superseded
+        gone,   ///< removed, superseded, or skipped by a dot_clock
     };
 
     struct entry {

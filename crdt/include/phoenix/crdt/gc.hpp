@@ -1,70 +1,80 @@
 // Concepts for types whose data can be removed and then forgotten, so that only live data takes up memory.
 //
 //   theirs.join(mine.remove_all(here));     // readers see nothing, but the state remembers what was removed
-//   const T stable = mine;
-//   ...                                     // `stable` becomes stable, as defined below
-//   mine.collect(stable, here);              // the state is bottom again
-//   T again;
-//   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
+//   mine.forget(mine, watermark);           // the state is bottom again
+//   absent.join(mine.forgotten(watermark, absent));     // a replica that has missed the removal still gets it
 //
-// An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
-// joined that state. Second, all of them have everything that any of them wrote before it joined the state. A node
-// (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are
-// optional. laws.hpp checks a type against all rules in this file.
+// A removal leaves a *tombstone*. A type drops its tombstones in one of two ways:
+//
+// - It *forgets alone* if they are all dots. The replica's *watermark*, a set of dots, then stands for them: a dot in
+//   the watermark that an object has not seen was removed. No other replica needs to be present.
+// - Otherwise, it waits for a *stable* state. An earlier state of an object is stable once every replica that may still
+//   write has joined it, and all of them have everything that any of them wrote before it joined that state.
+//
+// In both cases, the replica must write under a dot_clock (dot_vector.hpp). A node (replication/node.hpp) calls the
+// functions below by itself. All of these concepts are optional. laws.hpp checks a type against all rules in this file.
 #pragma once
 
+#include <phoenix/crdt/dot_vector.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/replica.hpp>
 
-#include <algorithm>
 #include <concepts>
 #include <cstdint>
-#include <span>
 #include <vector>
 
 namespace phoenix::crdt {
 
-/// Upper bounds for the numbers that a replica has used in forgotten data: its dot counters and its counter totals.
-/// Other replicas may still remember these numbers as removed, so new writes must get higher ones.
-struct used_numbers {
-    std::uint64_t dots = 0;
-    std::uint64_t totals = 0;
-
-    void raise(const used_numbers& other) noexcept {
-        dots = std::max(dots, other.dots);
-        totals = std::max(totals, other.totals);
-    }
-
-    friend bool operator==(const used_numbers&, const used_numbers&) = default;
-};
-
-/// `collect(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
-/// replica can forget independently. `has_garbage()` is true if and only if collect() or retire() could drop anything;
-/// for a removed object, it may ignore retire().
+/// `collect(stable, here)` drops the record of each removal that `stable` contains, and readers see no difference. It
+/// returns nothing, or else the delta of a write: a record that affects later writes, like that of a remove-wins set,
+/// must go at all replicas. `has_garbage()` is true if and only if collect() or tidy() could drop anything.
 template <class T>
 concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
     { stable.has_garbage() } -> std::same_as<bool>;
     mine.collect(stable, here);
 };
 
+/// Calls `mine.collect()`, and returns its delta; bottom if it has none. `stable` may be `mine`.
+template <collectable T>
+T collect(T& mine, const T& stable, const replica_id& here) {
+    if constexpr (std::is_void_v<decltype(mine.collect(stable, here))>) {
+        mine.collect(stable, here);
+        return T();
+    } else {
+        return mine.collect(stable, here);
+    }
+}
+
 /// A type that keeps a record for each removal, so that an object can be large although readers see little or nothing.
 /// It declares `static constexpr bool has_tombstones = true`. A node then collects inside removed objects, too.
 template <class T>
 concept keeps_tombstones = collectable<T> && T::has_tombstones;
 
-/// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
-/// removed. A node keeps these records for as long as a former member may return with the removed write.
-/// Without this function, it keeps all records of the type for that long.
+/// A type whose tombstones a watermark can stand for. Both forms of forgotten() return a delta that only removes:
+///
+/// - `forgotten(watermark, other)` has the dots in the watermark that `other` has seen, and this state has not.
+/// - `forgotten(watermark)` has all dots in the watermark that this state has not seen. A closed entry counts only for
+///   its own replica.
+///
+/// `forget(earlier, watermark)` drops tombstones in the watermark that `earlier`, which may be this state, had already.
+/// The watermark must come from a time at which the replica had joined the deltas of all changes in `earlier`.
 template <class T>
-concept attributable = collectable<T> && requires(const T& value, const replica_id& writer) {
-    { value.has_writes_of(writer) } -> std::same_as<bool>;
+concept watermarked = collectable<T> && requires(T& mine, const T& value, const dot_vector& watermark) {
+    { value.forgotten(watermark, value) } -> std::same_as<T>;
+    { value.forgotten(watermark) } -> std::same_as<T>;
+    mine.forget(value, watermark);
 };
 
-/// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
-/// must drop such data, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
+/// A type that needs no stable state, since forget() and tidy() drop all its garbage. It declares
+/// `static constexpr bool forgets_alone = true`. Any other collectable type keeps its garbage while a member is absent.
 template <class T>
-concept retiring = collectable<T> && requires(T& mine, const replica_id& here, const T& stable) {
-    { mine.retire(here, stable) } -> std::same_as<T>;
+concept forgets_alone = watermarked<T> && T::forgets_alone;
+
+/// A type in which a removal can leave dots that readers do not see: the deadline of an empty object, or the floors of
+/// a counter. `tidy(here)` removes those that this replica may remove at any time, and returns the delta.
+template <class T>
+concept tidyable = collectable<T> && requires(T& mine, const replica_id& here) {
+    { mine.tidy(here) } -> std::same_as<T>;
 };
 
 /// A type whose objects can be removed, and created again.
@@ -72,62 +82,18 @@ concept retiring = collectable<T> && requires(T& mine, const replica_id& here, c
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes
 ///   survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
-/// - `start_above(numbers)` sets lower bounds: this replica's first dot and first counter total will exceed them.
-///   `start()` returns these bounds. collect() raises them at least to the numbers that this replica used in dropped
-///   data. The bounds are local: they are neither compared nor encoded.
-/// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if that data had never arrived.
-///   Removals are kept. `writers` must be sorted.
 template <class T>
-concept removable =
-    collectable<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
-                               std::span<const replica_id> writers) {
-        { mine.remove_all(here) } -> std::same_as<T>;
-        { value.is_removed() } -> std::same_as<bool>;
-        { value.start() } -> std::same_as<used_numbers>;
-        mine.start_above(numbers);
-        mine.keep_only(writers);
-    };
+concept removable = collectable<T> && requires(T& mine, const T& value, const replica_id& here) {
+    { mine.remove_all(here) } -> std::same_as<T>;
+    { value.is_removed() } -> std::same_as<bool>;
+};
 
-/// Saves the bounds of start(), which the encoding of a state lacks. A type that consists of several removable parts
-/// can have members with the names of these two functions, so that each part gets its own bounds back instead of the
-/// highest.
+/// A type whose counters can be folded. `fold(here, ended)` replaces the shares (totals) of the replicas that are closed
+/// in `ended` by their sum, and returns the delta. This replica must have all their writes, and no other replica may
+/// fold until it has this delta. A fold may cover only a part of a large state, so repeat it until it returns bottom.
 template <class T>
-void write_start(byte_writer& out, const T& state) {
-    if constexpr (requires { state.write_start(out); }) {
-        state.write_start(out);
-    } else if constexpr (removable<T>) {
-        out.write_varint(state.start().dots);
-        out.write_varint(state.start().totals);
-    }
-}
-
-/// Reads the bounds of a type that has no write_start() of its own.
-[[nodiscard]] inline used_numbers read_used_numbers(byte_reader& in) {
-    const std::uint64_t dots = in.read_varint();
-    return {dots, in.read_varint()};
-}
-
-template <class T>
-void read_start(byte_reader& in, T& state) {
-    if constexpr (requires { state.read_start(in); }) {
-        state.read_start(in);
-    } else if constexpr (removable<T>) {
-        state.start_above(read_used_numbers(in));
-    }
-}
-
-/// A type whose counters can be folded: the shares (totals) of a node's earlier runs are merged into one new share.
-///
-/// Folding takes two writes, and each returns its delta. With a single write, a concurrent reset would miss the new
-/// share. `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined this
-/// delta, any reset by that replica covers the new share too. `complete_fold(here)` replaces the former shares by the
-/// new share, unless they have changed in the meantime. Call complete_fold() only after all replicas have joined the
-/// first delta, and after this replica has joined everything that they wrote before that. A fold may cover only a part
-/// of a large state, so prepare another one after each that has changed anything.
-template <class T>
-concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
-    { mine.prepare_fold(here) } -> std::same_as<T>;
-    { mine.complete_fold(here) } -> std::same_as<T>;
+concept foldable = removable<T> && requires(T& mine, const replica_id& here, const dot_vector& ended) {
+    { mine.fold(here, ended) } -> std::same_as<T>;
 };
 
 struct held_rights {

@@ -73,10 +73,12 @@ struct step {
         restart, ///< `replica` keeps its state, and goes on in a new incarnation
         // A collection takes three steps. Each first takes the earlier ones, if these are missing.
         save,    ///< `replica` saves its state
-        confirm, ///< all replicas join the saved state of `replica`, and its prepared fold
-        collect, ///< all get the writes from before they confirmed; `replica` collects, and retires if `seed` is odd
-        prepare_fold,  ///< `replica` mutates in several incarnations, and then calls prepare_fold()
-        complete_fold, ///< all confirm; `replica` gets their earlier writes, and calls complete_fold()
+        confirm, ///< all replicas join the saved state of `replica`
+        collect, ///< all get the writes from before they confirmed, and `replica` collects
+        tidy,    ///< `replica` calls tidy()
+        forget,  ///< `replica` gets the deltas that it has skipped, raises its watermark, and forgets
+        close, ///< `replica` mutates in several incarnations; all get all deltas, which closes the ended incarnations
+        fold, ///< the replica that has closed last folds; if it has restarted since, `replica` closes and folds
     };
 
     kind what = kind::mutate;
@@ -171,8 +173,8 @@ namespace phoenix::crdt::laws {
 template <class T>
 struct subject {
     /// Calls one mutator on `state` as replica `here` and returns the delta. The choice of the mutator and its
-    /// arguments must depend only on `random` and `state`. Take timestamps from `random.time()`. Do not call the
-    /// functions of gc.hpp that need a stable state; the laws call them.
+    /// arguments must depend only on `random` and `state`. Take timestamps from `random.time()`. Do not call
+    /// collect(), forget() or fold() of gc.hpp; the laws call them.
     std::function<T(T& state, const replica_id& here, random_source& random)> mutate;
 
     /// Formats a state for counterexamples. Without this function, a state is shown as hexadecimal bytes, or not at
@@ -284,23 +286,20 @@ private:
 /// receives the delta.
 struct gc_members {
     bool (*has_garbage)(const any_state&) = nullptr;
-    void (*collect)(any_state&, const any_state& stable, const replica_id&) = nullptr;
-    bool (*has_writes_of)(const any_state&, const replica_id&) = nullptr;
-    void (*retire)(any_state&, const replica_id&, const any_state& stable, any_state&) = nullptr;
+    void (*collect)(any_state&, const any_state& stable, const replica_id&, any_state&) = nullptr;
+    void (*forget)(any_state&, const any_state& earlier, const dot_vector&) = nullptr;
+    /// Calls the form without `other` if that is null.
+    void (*forgotten)(const any_state&, const dot_vector&, const any_state* other, any_state&) = nullptr;
+    void (*tidy)(any_state&, const replica_id&, any_state&) = nullptr;
     void (*remove_all)(any_state&, const replica_id&, any_state&) = nullptr;
     bool (*is_removed)(const any_state&) = nullptr;
-    used_numbers (*start)(const any_state&) = nullptr;
-    void (*start_above)(any_state&, const used_numbers&) = nullptr;
-    void (*write_start)(byte_writer&, const any_state&) = nullptr;
-    void (*read_start)(byte_reader&, any_state&) = nullptr;
-    void (*keep_only)(any_state&, std::span<const replica_id>) = nullptr;
-    void (*prepare_fold)(any_state&, const replica_id&, any_state&) = nullptr;
-    void (*complete_fold)(any_state&, const replica_id&, any_state&) = nullptr;
+    void (*fold)(any_state&, const replica_id&, const dot_vector& ended, any_state&) = nullptr;
     void (*find_rights)(const any_state&, std::vector<held_rights>&) = nullptr;
     void (*take_over)(any_state&, const replica_id&, const replica_id& ended, any_state&) = nullptr;
 
     /// Compares the data that readers see. Null if neither the type nor the subject describes that data.
     bool (*looks_same)(const any_state&, const any_state&) = nullptr;
+    bool forgets_alone = false;
     /// True if write_content() is meant to leave out the records of removals.
     bool has_content = false;
     /// The declarations that the type lacks for a concept of which it has other members.
@@ -465,18 +464,14 @@ template <class T>
     T* const mine = nullptr;
     const T* const value = nullptr;
     const replica_id here;
-    const std::span<const replica_id> writers;
-    constexpr bool removes = requires { &T::remove_all; } || requires {
-        mine->remove_all(here);
-    } || requires { mine->is_removed(); } || requires { &T::start_above; } || requires { &T::keep_only; };
-    constexpr bool retires = requires { &T::retire; } || requires { mine->retire(here, *value); };
-    constexpr bool collects = removes || retires || requires { &T::collect; } ||
+    const dot_vector dots;
+    constexpr bool removes = requires { &T::remove_all; } || requires { mine->remove_all(here); } ||
+                             requires { mine->is_removed(); };
+    constexpr bool forgets = requires { &T::forgotten; } || requires { mine->forgotten(dots); } || requires {
+        mine->forgotten(dots, *value);
+    } || requires { mine->forget(*value, dots); } || requires { requires T::forgets_alone; };
+    constexpr bool collects = removes || forgets || requires { &T::collect; } ||
                               requires { &T::has_garbage; } || requires { mine->collect(*value, here); };
-    constexpr bool folds = requires { &T::prepare_fold; } || requires { &T::complete_fold; };
-    constexpr bool can_fold = requires {
-        { mine->prepare_fold(here) } -> std::same_as<T>;
-        { mine->complete_fold(here) } -> std::same_as<T>;
-    };
     std::vector<const char*> missing;
     const auto expect = [&missing](bool is_needed, bool exists, const char* declaration) {
         if (is_needed && !exists) {
@@ -491,15 +486,6 @@ template <class T>
         collects, requires { mine->collect(*value, here); },
         "void collect(const T& stable, const replica_id& here)");
     expect(
-        collects && requires { &T::has_writes_of; },
-        requires {
-            { value->has_writes_of(here) } -> std::same_as<bool>;
-        }, "bool has_writes_of(const replica_id& writer) const");
-    expect(
-        retires, requires {
-            { mine->retire(here, *value) } -> std::same_as<T>;
-        }, "T retire(const replica_id& here, const T& stable)");
-    expect(
         removes, requires {
             { mine->remove_all(here) } -> std::same_as<T>;
         }, "T remove_all(const replica_id& here)");
@@ -508,15 +494,21 @@ template <class T>
             { value->is_removed() } -> std::same_as<bool>;
         }, "bool is_removed() const");
     expect(
-        removes, requires {
-            { value->start() } -> std::same_as<used_numbers>;
-        }, "used_numbers start() const");
+        forgets, requires { mine->forget(*value, dots); },
+        "void forget(const T& earlier, const dot_vector&)");
     expect(
-        removes, requires(const used_numbers& numbers) { mine->start_above(numbers); },
-        "void start_above(const used_numbers&)");
-    expect(removes, requires { mine->keep_only(writers); }, "void keep_only(std::span<const replica_id>)");
-    expect(folds, can_fold, "T prepare_fold(const replica_id& here), and complete_fold() likewise");
-    expect(can_fold && missing.empty(), foldable<T>, "the other requirements of the concept `foldable`");
+        forgets, requires {
+            { value->forgotten(dots) } -> std::same_as<T>;
+            { value->forgotten(dots, *value) } -> std::same_as<T>;
+        }, "T forgotten(const dot_vector&) const, and T forgotten(const dot_vector&, const T& other) const");
+    expect(forgets, requires { T::forgets_alone; }, "static constexpr bool forgets_alone");
+    // These two names are common, so they count only beside other members.
+    if (missing.empty()) {
+        expect(collects && requires { &T::tidy; }, tidyable<T>, "T tidy(const replica_id& here)");
+        expect(
+            collects && requires { &T::fold; }, foldable<T>,
+            "T fold(const replica_id& here, const dot_vector& ended), and the members of `removable`");
+    }
     return missing;
 }
 
@@ -528,7 +520,7 @@ template <lattice T>
     using writer = const replica_id&;
     gc_members gc;
     gc.missing = missing_members<T>();
-    if constexpr (collectable<T> || foldable<T>) {
+    if constexpr (collectable<T>) {
         using inner = typename unwrapped<T>::type;
         gc.has_content =
             compactable<inner> || requires(const inner& mine, byte_writer& out) { mine.write_content(out); };
@@ -540,23 +532,26 @@ template <lattice T>
         if (of.observe) {
             gc.looks_same = &typed::is_observed_alike;
         }
-    }
-    if constexpr (collectable<T>) {
         gc.has_garbage = [](value mine) {
             return typed::in(mine).has_garbage();
         };
-        gc.collect = [](state mine, value stable, writer here) {
-            typed::in(mine).collect(typed::in(stable), here);
+        gc.collect = [](state mine, value stable, writer here, state delta) {
+            typed::in(delta) = crdt::collect(typed::in(mine), typed::in(stable), here);
         };
     }
-    if constexpr (attributable<T>) {
-        gc.has_writes_of = [](value mine, writer by) {
-            return typed::in(mine).has_writes_of(by);
+    if constexpr (watermarked<T>) {
+        gc.forgets_alone = crdt::forgets_alone<T>;
+        gc.forget = [](state mine, value earlier, const dot_vector& watermark) {
+            typed::in(mine).forget(typed::in(earlier), watermark);
+        };
+        gc.forgotten = [](value mine, const dot_vector& watermark, const any_state* other, state delta) {
+            typed::in(delta) = other != nullptr ? typed::in(mine).forgotten(watermark, typed::in(*other))
+                                                : typed::in(mine).forgotten(watermark);
         };
     }
-    if constexpr (retiring<T>) {
-        gc.retire = [](state mine, writer here, value stable, state delta) {
-            typed::in(delta) = typed::in(mine).retire(here, typed::in(stable));
+    if constexpr (tidyable<T>) {
+        gc.tidy = [](state mine, writer here, state delta) {
+            typed::in(delta) = typed::in(mine).tidy(here);
         };
     }
     if constexpr (removable<T>) {
@@ -566,28 +561,10 @@ template <lattice T>
         gc.is_removed = [](value mine) {
             return typed::in(mine).is_removed();
         };
-        gc.start = [](value mine) {
-            return typed::in(mine).start();
-        };
-        gc.start_above = [](state mine, const used_numbers& numbers) {
-            typed::in(mine).start_above(numbers);
-        };
-        gc.write_start = [](byte_writer& out, value mine) {
-            crdt::write_start(out, typed::in(mine));
-        };
-        gc.read_start = [](byte_reader& in, state mine) {
-            crdt::read_start(in, typed::in(mine));
-        };
-        gc.keep_only = [](state mine, std::span<const replica_id> writers) {
-            typed::in(mine).keep_only(writers);
-        };
     }
     if constexpr (foldable<T>) {
-        gc.prepare_fold = [](state mine, writer here, state delta) {
-            typed::in(delta) = typed::in(mine).prepare_fold(here);
-        };
-        gc.complete_fold = [](state mine, writer here, state delta) {
-            typed::in(delta) = typed::in(mine).complete_fold(here);
+        gc.fold = [](state mine, writer here, const dot_vector& ended, state delta) {
+            typed::in(delta) = typed::in(mine).fold(here, ended);
         };
     }
     if constexpr (keeps_rights<T>) {
@@ -669,20 +646,21 @@ template <delta_crdt T>
 }
 
 /// The laws of those concepts in gc.hpp that the type satisfies. The replicas also remove, restart, collect, forget and
-/// fold, each as early as the rules of gc.hpp allow. The laws call these functions themselves.
+/// fold, each as early as the rules of gc.hpp allow. The laws call these functions themselves. Each replica
+/// writes under a dot_clock, which also advances between its writes.
 /// - gc_members: a type with some members of a concept has all of them, and describes the data that readers see.
-/// - collection: collect() changes neither the data that readers see nor write_content().
-/// - twin: a replica always looks like a twin that gets the same deltas, but never collects. Deltas arrive late and
-///   repeatedly, and forgotten objects are created again.
-/// - has_garbage: it is true if a collection drops anything, and false once all garbage is collected.
-/// - has_writes_of: it is true for the writers of live data, also after the removal of that data.
-/// - retire: it returns its delta, which readers do not see.
+/// - collection: collect() changes neither the data that readers see nor write_content(), and returns its delta if any.
+/// - twin: a replica always looks like a twin that gets the same deltas, but never collects or forgets. Deltas arrive
+///   late and repeatedly, and forgotten objects are created again.
+/// - has_garbage: it is true if collect(), forget() or tidy() drops anything, and false once all garbage is gone.
+/// - watermark: readers do not see forget(). With either form of forgotten(), a replica that has missed the removals
+///   ends like one that got them, and its state brings nothing back.
+/// - forgets_alone: forget() and tidy() make a removed object bottom, without collect().
+/// - tidy: it returns its delta, which readers do not see.
 /// - remove_all: it returns its delta, and readers then see nothing. Whenever is_removed() is true, they see nothing.
 /// - concurrent_writes: a write survives a remove_all() that has not seen it.
 /// - forgetting: a removed object is bottom once its removal is collected.
-/// - start: the bounds never fall, and are neither compared nor encoded.
-/// - keep_only: it drops exactly the live data of the other writers, and neither adds nor drops removals.
-/// - folding: both steps return their deltas, which readers do not see, even with concurrent removals.
+/// - folding: fold() returns its delta, which readers do not see, even with concurrent removals.
 /// - take_over: it moves exactly the rights of the ended replica, and returns its delta.
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> gc_laws(const subject<T>& of) {

@@ -231,25 +231,7 @@ public:
 
     [[nodiscard]] bool is_removed() const noexcept { return empty(); }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {}; }
-
-    void start_above(const used_numbers& /*used*/) noexcept {}
-
-    void keep_only(std::span<const replica_id> writers) {
-        const std::size_t removed = tombstones();
-        entries_.erase_if([&](const entry& each) {
-            return each.value && !std::ranges::binary_search(writers, each.stamp.by);
-        });
-        live_ = entries_.size() - removed;
-    }
-
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
-
-    /// A tombstone does not name the writer of the value that it has removed, so it counts for every replica.
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
-        return has_garbage() ||
-               std::ranges::any_of(entries_, [&](const entry& each) { return each.stamp.by == writer; });
-    }
 
     /// The same as compact(): see gc.hpp.
     void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }

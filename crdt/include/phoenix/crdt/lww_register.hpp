@@ -120,25 +120,11 @@ public:
 
     [[nodiscard]] bool is_removed() const noexcept { return !value_; }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {}; }
-
-    void start_above(const used_numbers& /*used*/) noexcept {}
-
     [[nodiscard]] bool has_garbage() const noexcept { return is_tombstone_; }
-
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
-        return !is_bottom() && stamp_.by == writer;
-    }
 
     /// Afterwards, a write must have a later timestamp than the removed one, as in lww_map::compact().
     void collect(const lww_register& stable, const replica_id& /*here*/) {
         if (is_tombstone_ && leq(stable)) {
-            *this = lww_register();
-        }
-    }
-
-    void keep_only(std::span<const replica_id> writers) {
-        if (value_ && !std::binary_search(writers.begin(), writers.end(), stamp_.by)) {
             *this = lww_register();
         }
     }

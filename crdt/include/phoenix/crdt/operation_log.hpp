@@ -243,61 +243,30 @@ public:
         return entries_.empty();
     }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {.dots = seen_.start()}; }
-
-    void start_above(const used_numbers& used) noexcept
-        requires(!folds)
-    {
-        seen_.start_above(used.dots);
-    }
-
     [[nodiscard]] bool has_garbage() const
         requires(!folds)
     {
-        return seen_.has_unused(count_live());
+        return seen_.has_unused(lowest_by_slot());
     }
 
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
-        return seen_.max(writer) > 0;
-    }
-
-    /// Forgets each replica that has no operations in `stable`, and no later ones.
-    void collect(const operation_log& stable, const replica_id& here)
+    /// Drops the same removed dots as causal::collect().
+    void collect(const operation_log& stable, const replica_id& /*here*/)
         requires(!folds)
     {
-        if (seen_.drop_unused(stable.seen_, stable.count_live(), here)) {
-            forget({});
+        if (seen_.drop_unused(stable.seen_, stable.lowest_by_slot(), nullptr)) {
+            // The copy has no unused slots.
+            seen_ = seen_.without({});
         }
-    }
-
-    void keep_only(std::span<const replica_id> writers)
-        requires(!folds)
-    {
-        causal_context others;
-        for (const auto& each : entries_) {
-            if (!std::ranges::binary_search(writers, each.first.replica)) {
-                others.insert(each.first);
-            }
-        }
-        forget(others);
     }
 
 private:
-    /// Returns the number of operations for each slot of `seen_`.
-    [[nodiscard]] std::vector<std::size_t> count_live() const {
-        std::vector<std::size_t> counts(seen_.slot_count());
-        for (const auto& each : entries_) {
-            ++counts[seen_.find_slot(each.first.replica)];
+    /// See causal_context::has_unused().
+    [[nodiscard]] std::vector<std::uint64_t> lowest_by_slot() const {
+        std::vector<std::uint64_t> lowest(seen_.slot_count(), detail::max_counter + 1);
+        for (auto each = entries_.rbegin(); each != entries_.rend(); ++each) {
+            lowest[seen_.find_slot(each->first.replica)] = each->first.counter;
         }
-        return counts;
-    }
-
-    /// Drops these operations as if they had never arrived, and frees the unused slots of `seen_`.
-    void forget(const causal_context& dots) {
-        causal_context rest = seen_.without(dots);
-        rest.start_above(seen_.start());
-        seen_ = std::move(rest);
-        std::erase_if(entries_, [&](const auto& each) { return dots.contains(each.first); });
+        return lowest;
     }
 
     void merge(const operation_log& theirs, operation_log* fresh);
@@ -325,10 +294,13 @@ void operation_log<Policy>::keep_folded(const replica_id& replica, folded prefix
 template <class Policy>
 operation_log<Policy> operation_log<Policy>::apply(const replica_id& here, const operation& what) {
     const bool kept = prepare(here, what);
-    const dot mine{here, std::max(seen_.max(here), seen_.start()) + 1};
+    // collect() keeps the highest dot of a writer that has operations here, and a folding log has no collect().
+    const auto own = entries_.lower_bound(dot{here, 0});
+    const bool is_latest = folds || (own != entries_.end() && own->first.replica == here);
+    const dot mine{here, dot_clock::take_numbers(here, seen_.max(here), is_latest)};
     if (mine.counter > detail::max_counter) {
         throw_error(errc::limit_exceeded,
-                    "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
+                    "expected at most 2^47 - 1 writes of one incarnation: restart the node");
     }
     // Copy first, because `what` may refer to an operation in this log.
     const logged entry{what, seen_};

@@ -15,7 +15,8 @@
 //
 // Removing a key resets all content that the writer has seen under that key: elements, values and nested keys are
 // removed, and counters return to zero. Concurrent updates survive and keep the key, but never bring old content back.
-// A key is present if its store has visible content. A removed counter leaves a hidden entry that remembers the reset.
+// A key is present if its store has visible content. A counter that others have changed leaves a hidden entry when it
+// is removed, until they call tidy().
 //
 // The time to look up, update or remove a key, or to join a delta, does not depend on the number of keys. Source: P. S.
 // Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018), figure 12.
@@ -118,8 +119,13 @@ public:
     [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
         requires detail::foldable_store<Child>
     {
-        return std::any_of(this->inner_.begin(), this->inner_.end(),
-                           [&](const auto& each) { return each.store.needs_fold(pass); });
+        return this->inner_.needs_fold(pass);
+    }
+
+    [[nodiscard]] bool may_tidy() const noexcept
+        requires detail::foldable_store<Child>
+    {
+        return this->inner_.may_tidy();
     }
 
     /// See detail/store_diff.hpp.
@@ -285,10 +291,11 @@ public:
         if constexpr (resets_to_empty) {
             edit_.clear(mine_.inner_, delta_.inner_);
         } else {
+            // A reset takes dots. In the order of the keys, equal states give equal results.
             std::vector<Key> keys;
-            for (const auto& each : mine_.inner_) {
-                if (detail::is_present(each.store)) {
-                    keys.push_back(each.key);
+            for (const auto* const each : mine_.inner_.sorted()) {
+                if (detail::is_present(each->store)) {
+                    keys.push_back(each->key);
                 }
             }
             for (const Key& each : keys) {
@@ -311,19 +318,16 @@ public:
             what);
     }
 
-    /// Called by causal::prepare_fold() and complete_fold().
+    /// Called by causal::tidy() and fold().
     void fold(detail::fold_pass& pass)
         requires detail::foldable_store<Child>
     {
-        std::vector<Key> keys;
-        for (auto each = mine_.inner_.begin(); each != mine_.inner_.end() && keys.size() < pass.counters_left;
-             ++each) {
-            if ((*each).store.needs_fold(pass)) {
-                keys.push_back((*each).key);
+        while (pass.counters_left > 0) {
+            const std::optional<Key> key = mine_.inner_.next_to_fold(pass);
+            if (!key) {
+                return;
             }
-        }
-        for (const Key& each : keys) {
-            update(each, [&](auto&& child) { child.fold(pass); });
+            edit_child(*key, [&](auto&& child) { child.fold(pass); });
         }
     }
 

@@ -84,6 +84,11 @@ public:
     }
 
     /// See joins_new_dots in detail/dot_store.hpp.
+    [[nodiscard]] bool has_only(detail::compact_dot d) const noexcept {
+        return size() == 1 && this->inner_.front().store.size() == 1 &&
+               this->inner_.front().store.contains(d);
+    }
+
     void join_new_dot(const or_set_store& theirs, detail::compact_dot d) {
         if (!theirs.empty()) {
             this->inner_.insert(theirs.inner_.front().key, d);
@@ -239,7 +244,7 @@ extern template void
 causal<or_set<std::string>, or_set_store<std::string>>::collect(const or_set<std::string>&,
                                                                 const replica_id&);
 extern template void
-    causal<or_set<std::string>, or_set_store<std::string>>::keep_only(std::span<const replica_id>);
+causal<or_set<std::string>, or_set_store<std::string>>::forget(const or_set<std::string>&, const dot_vector&);
 extern template void encode_digest(byte_writer&, const or_set<std::string>&, std::uint64_t);
 extern template void encode_delta_since(byte_writer&, const or_set<std::string>&, std::span<const std::byte>);
 

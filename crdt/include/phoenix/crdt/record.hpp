@@ -19,7 +19,8 @@
 // the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
 //
 // If all fields are `removable` (gc.hpp), so is the record. Only then does a node collect the fields' tombstones, and
-// fold their counters.
+// fold their counters. A record never forgets alone, since an older release could not apply a watermark to its unknown
+// fields. So its tombstones stay while a member is absent.
 //
 // A later release may append fields. An older one cannot join them, so it collects their deltas and passes them on. Its
 // memory grows with each such delta until drop_unknown_fields() (lattice.hpp); in a node, until its upgrade.
@@ -95,6 +96,7 @@ struct record_types<std::tuple<Field...>> {
     static constexpr std::size_t size = sizeof...(Field);
     static constexpr bool are_removable = (... && removable<typename Field::member_type>);
     static constexpr bool any_keeps_tombstones = (... || keeps_tombstones<typename Field::member_type>);
+    static constexpr bool are_tidyable = are_removable && (... || tidyable<typename Field::member_type>);
     static constexpr bool are_foldable = are_removable && (... || foldable<typename Field::member_type>);
     static constexpr bool any_keeps_rights = (... || keeps_rights<typename Field::member_type>);
 };
@@ -319,43 +321,10 @@ public:
                over([&](auto... field) { return (... && (fields_.*field.member).is_removed()); });
     }
 
-    [[nodiscard]] used_numbers start() const noexcept
-        requires types::are_removable
-    {
-        used_numbers all;
-        over([&](auto... field) { (..., all.raise((fields_.*field.member).start())); });
-        return all;
-    }
-
-    void start_above(const used_numbers& used) noexcept
-        requires types::are_removable
-    {
-        over([&](auto... field) { (..., (fields_.*field.member).start_above(used)); });
-    }
-
-    [[gnu::cold]] void keep_only(std::span<const replica_id> writers)
-        requires types::are_removable
-    {
-        over([&](auto... field) { (..., (fields_.*field.member).keep_only(writers)); });
-    }
-
     [[nodiscard]] bool has_garbage() const
         requires types::are_removable
     {
         return over([&](auto... field) { return (... || (fields_.*field.member).has_garbage()); });
-    }
-
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
-        bool found = false;
-        over_each([&]<std::size_t Index>(auto field) {
-            if constexpr (attributable<typename decltype(field)::member_type>) {
-                found = found || (fields_.*field.member).has_writes_of(writer);
-            } else {
-                // A field that cannot tell may have such writes.
-                found = found || !crdt::is_bottom(fields_.*field.member);
-            }
-        });
-        return found;
     }
 
     [[nodiscard]] bool is_large(slice_purpose purpose) const { return has_large_field(0, purpose); }
@@ -396,41 +365,28 @@ public:
         return part;
     }
 
-    [[gnu::cold]] void collect(const record& stable, const replica_id& here)
-        requires types::are_removable
-    {
-        over_each([&]<std::size_t Index>(auto field) {
-            if (auto& mine = fields_.*field.member; mine.is_removed() || mine.has_garbage()) {
-                mine.collect(stable.fields_.*field.member, here);
-            }
-        });
-        // With one bound for all fields, the encoding and start() describe the record completely.
-        start_above(start());
-    }
-
-    [[gnu::cold]] record retire(const replica_id& here, const record& stable)
+    [[gnu::cold]] record collect(const record& stable, const replica_id& here)
         requires types::are_removable
     {
         record delta;
         over_each([&]<std::size_t Index>(auto field) {
-            if constexpr (retiring<typename decltype(field)::member_type>) {
-                delta.fields_.*field.member =
-                    (fields_.*field.member).retire(here, stable.fields_.*field.member);
+            if (auto& mine = fields_.*field.member; mine.is_removed() || mine.has_garbage()) {
+                delta.fields_.*field.member = crdt::collect(mine, stable.fields_.*field.member, here);
             }
         });
         return delta;
     }
 
-    record prepare_fold(const replica_id& here)
-        requires types::are_foldable
+    [[gnu::cold]] record tidy(const replica_id& here)
+        requires types::are_tidyable
     {
-        return change_each([&]<foldable Member>(Member& field) { return field.prepare_fold(here); });
+        return change_each([&]<tidyable Member>(Member& field) { return field.tidy(here); });
     }
 
-    record complete_fold(const replica_id& here)
+    [[gnu::cold]] record fold(const replica_id& here, const dot_vector& ended)
         requires types::are_foldable
     {
-        return change_each([&]<foldable Member>(Member& field) { return field.complete_fold(here); });
+        return change_each([&]<foldable Member>(Member& field) { return field.fold(here, ended); });
     }
 
     void find_rights(std::vector<held_rights>& found) const

@@ -48,7 +48,7 @@ struct replica_id {
     friend auto operator<=>(const replica_id&, const replica_id&) = default;
 };
 
-/// Identifies one write to an object. Each replica numbers its writes to the object, starting at 1.
+/// Identifies one write to an object. The counters of a replica rise; under a dot_clock, they may jump.
 struct dot {
     replica_id replica;
     std::uint64_t counter = 0;

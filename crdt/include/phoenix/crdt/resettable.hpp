@@ -415,8 +415,8 @@ private:
     }
 
     /// Only this replica's writes count as covering, since each receiver of the delta has them. If it lacked a covering
-    /// write, its value would fall. Nor can the delta repeat such a write: a member that returns after its exclusion
-    /// would then bring back data that the others have removed and forgotten.
+    /// write, its value would fall. Nor can the delta repeat such a write: a receiver that has removed and forgotten it
+    /// would then get it back.
     void advance_pass() {
         const replica_id here = edit_.context().replica(edit_.here());
         if (mine_.pass_.empty() || mine_.pass_.front().writer != here) {

@@ -1,140 +1,110 @@
 // A counter that can be incremented, decremented and reset.
 //
 //   resettable_counter visits;
-//   auto delta = visits.increment(here, 3);
-//   visits.reset(here);                     // forgets only what this replica has seen
-//   visits.value();
+//   other.join(visits.increment(here, 3));  // counts once, however often it arrives
+//   visits.join(other.reset(there));        // removes these 3, but no concurrent increment
+//   other.join(visits.tidy(here));          // only tombstones are left
 //
-// Each replica has a share: the totals of its increments and decrements. A reset records the totals that it has seen.
-// These recorded totals are called floors, and are subtracted from the current totals. So a reset cancels only the
-// changes that it has seen. These changes never come back, even if their deltas arrive late. If all changes of a
-// replica have been reset, its next change starts a new share, to which the old floors do not apply. Removing a key
-// from an or_map resets the key's counter.
+// Each writer has a *share*: the totals of its increments and decrements, under the dot of its latest change. A reset
+// removes the shares that it has seen. Removing a key from an or_map resets the key's counter.
 //
-// Deltas contain totals instead of single changes, so they may arrive repeatedly and in any order. The state usually
-// holds one share per writer, plus the floors of the latest reset (or of several resets, if they were concurrent).
+// A concurrent change sends its share's totals again, including the part that was reset. So a reset leaves a *floor*
+// for each share of another writer: the totals that it has seen, which are subtracted. Only that writer knows when no
+// such change can follow. It drops the floor in tidy(), or with its next write to the counter.
 //
-// A node folds (merges) the shares of its earlier runs into one, also inside maps and composites (gc.hpp).
+// fold() replaces the shares and floors of writers that have ended by a *sum* (gc.hpp). One of these shares stays as
+// the *anchor*, and the sum counts only while that exists. So a concurrent reset removes the sum, too.
 //
-// Incarnations must be below 2^63. Negative amounts throw errc::negative_amount. Totals above 2^63 - 1 throw
-// errc::counter_overflow. value() saturates.
+// Deltas may arrive repeatedly and in any order. While an earlier delta of a replica is missing, though, an old total
+// of that replica can show although it was reset. Nodes deliver each replica's deltas in order, and call tidy() and
+// fold().
+//
+// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value()
+// saturates.
 // Source: C. Baquero, P. S. Almeida, C. Lerche, The Problem with Embedded CRDT Counters and a Solution (2016).
+// tests/models/watermarks.py has a model of these rules.
 #pragma once
 
 #include <phoenix/crdt/detail/causal.hpp>
+#include <phoenix/crdt/detail/counter_entry.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
 #include <phoenix/crdt/detail/max_map.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
+#include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/operations.hpp>
 
-#include <concepts>
+#include <algorithm>
 #include <cstdint>
-#include <tuple>
-#include <type_traits>
+#include <optional>
 #include <variant>
-#include <vector>
 
 namespace phoenix::crdt {
 
-namespace detail {
-
-/// The totals of a replica since the write that started this share. `birth` is at least the dot::counter of that
-/// write. This type also represents a floor: a snapshot of a share at the time of a reset.
-///
-/// In a folded share, the highest bit of the incarnation is set. Its first write only prepares it, so that resets
-/// record a floor for it. The share counts from its second write on.
-struct counter_share {
-    replica_id replica;
-    std::uint64_t birth = 0;
-    std::int64_t plus = 0;
-    std::int64_t minus = 0;
-
-    friend bool operator==(const counter_share&, const counter_share&) = default;
-
-    void write(byte_writer& out) const;
-    [[nodiscard]] static counter_share read(byte_reader& in);
-};
-
-/// The floors that one reset recorded, sorted by replica and birth.
-struct counter_floors {
-    std::vector<counter_share> all;
-
-    friend bool operator==(const counter_floors&, const counter_floors&) = default;
-
-    void write(byte_writer& out) const { write_value(out, all); }
-
-    [[nodiscard]] static counter_floors read(byte_reader& in);
-};
-
-} // namespace detail
-
 /// A counter inside an or_map or a composite. The standalone counter is resettable_counter.
-class resettable_counter_store : public detail::store_members<resettable_counter_store> {
+class resettable_counter_store
+    : public detail::wrapped_store<resettable_counter_store, detail::dot_fun<detail::counter_entry>> {
 public:
     class editor;
 
     using operations = counter_operations;
     using operation = std::variant<operations::increment, operations::decrement, operations::reset>;
 
-    [[nodiscard]] std::int64_t value() const noexcept;
+    /// Returns `base` plus the count, clamped to the range of the result.
+    [[nodiscard]] std::int64_t value(std::int64_t base = 0) const noexcept;
 
-    /// True if there are changes that no reset has seen.
-    [[nodiscard]] bool is_present() const noexcept;
+    [[nodiscard]] detail::wide_sum exact_value() const noexcept;
 
-    [[nodiscard]] bool may_compact() const noexcept;
+    /// True if there are changes that no reset has seen, even if they cancel out.
+    [[nodiscard]] bool is_present() const noexcept {
+        return !empty() && ((inner_.size() == 1 && inner_.begin()->value.is_share()) || any_share_counts());
+    }
+
+    /// True if there is a floor.
+    [[nodiscard]] bool may_tidy() const noexcept {
+        return std::any_of(inner_.begin(), inner_.end(),
+                           [](const entry& each) { return each.value.is_floor(); });
+    }
+
     [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept;
 
-    /// Drops completely reset shares, and prepared ones that have nothing left to replace. Then drops each reset whose
-    /// floors no longer apply to any share.
-    void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
-
-    template <class Visitor>
-    void for_each_dot(Visitor&& visit) const {
-        shares_.for_each_dot(visit);
-        if constexpr (!std::same_as<std::remove_cvref_t<Visitor>, detail::data_collector>) {
-            floors_.for_each_dot(visit);
-        }
-    }
+    /// See causal::join_register(). The counter may have further writers.
+    [[nodiscard]] bool join_register(detail::plain_count& delta, causal_context& context);
 
     /// See detail/store_diff.hpp.
     [[nodiscard]] std::int64_t observe(const causal_context& /*context*/) const noexcept { return value(); }
 
     void explain(explanation& facts, const causal_context& context) const;
 
-    [[nodiscard]] static constexpr auto members() noexcept {
-        return std::tuple(&resettable_counter_store::shares_, &resettable_counter_store::floors_);
-    }
+    [[nodiscard]] static resettable_counter_store read(byte_reader& in, const causal_context& context);
 
 private:
-    using share_entry = detail::dot_fun<detail::counter_share>::entry;
+    using entry = detail::dot_fun<detail::counter_entry>::entry;
 
-    /// The shares of a node's former incarnations: their number, and their totals that were not reset.
-    struct former_shares {
-        std::size_t count = 0;
-        detail::wide_sum plus = 0;
-        detail::wide_sum minus = 0;
+    /// A range of the entries that contains all floors and sums. Without it, value() would take quadratic time.
+    struct corrections {
+        const entry* first = nullptr;
+        const entry* last = nullptr;
     };
 
-    /// Calls visit(entry) for the latest share of each replica, and for its latest folded one. Older shares may still
-    /// arrive and are skipped.
-    template <class Visitor>
-    void for_each_share(Visitor&& visit) const;
+    struct fold_plan {
+        bool is_needed = false;
+        /// Null if nothing counts, so that no sum is needed.
+        const entry* anchor = nullptr;
+        detail::counter_amounts sum;
+    };
 
-    [[nodiscard]] former_shares sum_former(const replica_id& folder) const noexcept;
-    /// Returns the folded share that `folder` has prepared or completed; null if there is none.
-    [[nodiscard]] const share_entry* find_folded(const replica_id& folder) const noexcept;
-    /// True if the floors under this dot were written with a folded share that still exists.
-    [[nodiscard]] bool belongs_to_fold(detail::compact_dot floors) const noexcept;
+    [[nodiscard]] corrections find_corrections() const noexcept;
+    /// Returns the highest floor of a share.
+    [[nodiscard]] static detail::counter_amounts floor_of(const entry& share, corrections known) noexcept;
+    /// Returns the amounts that an entry adds to the value; nothing if it does not count. An anchor adds its sum.
+    [[nodiscard]] std::optional<detail::counter_amounts> worth_of(const entry& share,
+                                                                  corrections known) const noexcept;
+    [[nodiscard]] bool any_share_counts() const noexcept;
+    [[nodiscard]] bool has_floor_for(const replica_id& writer) const noexcept;
+    [[nodiscard]] fold_plan plan_fold(const dot_vector& ended) const noexcept;
 
-    /// The part of the share that has not been reset.
-    [[nodiscard]] detail::counter_share unreset(const detail::counter_share& share) const noexcept;
-    [[nodiscard]] bool is_reset(const detail::counter_share& share) const noexcept;
-
-    /// The floors of a new reset: for each replica, the latest of its current totals and its earlier floors.
-    [[nodiscard]] detail::counter_floors floors_of_reset() const;
-
-    detail::dot_fun<detail::counter_share> shares_;
-    detail::dot_fun<detail::counter_floors> floors_;
+    /// Returns the share with the highest dot in this slot; null if there is none.
+    [[nodiscard]] const entry* find_share(detail::replica_slot slot) const noexcept;
 };
 
 class resettable_counter_store::editor {
@@ -143,30 +113,42 @@ public:
            detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    void increment(std::int64_t amount = 1) { count("increment", amount, &detail::counter_share::plus); }
+    void increment(std::int64_t amount = 1) {
+        if (amount < 0 || !try_add(amount)) [[unlikely]] {
+            refuse("increment", amount);
+        }
+    }
 
-    void decrement(std::int64_t amount = 1) { count("decrement", amount, &detail::counter_share::minus); }
+    void decrement(std::int64_t amount = 1) {
+        if (amount < 0 || !try_add(-amount)) [[unlikely]] {
+            refuse("decrement", amount);
+        }
+    }
+
+    /// Adds an amount of either sign. Returns false, and changes nothing, if a total would exceed 2^64 - 1.
+    [[nodiscard]] bool try_add(std::int64_t amount);
 
     /// Does nothing if all changes known to this replica were already reset.
     void reset();
 
     void apply(const operation& what);
 
-    /// Called by causal::prepare_fold() and complete_fold(). Precondition: needs_fold(pass).
+    /// Called by causal::tidy() and fold(). Precondition: needs_fold(pass).
     void fold(detail::fold_pass& pass);
 
 private:
-    template <class Value>
-    using part = detail::dot_fun<Value> resettable_counter_store::*;
+    [[noreturn]] static void refuse(const char* call, std::int64_t amount);
 
-    /// These two change the store and the delta alike.
-    template <class Value>
-    void insert(part<Value> to, detail::compact_dot minted, Value value);
-    template <class Value>
-    void erase(part<Value> from, detail::compact_dot under);
+    [[nodiscard]] replica_id here() const noexcept { return edit_.context().replica(edit_.here()); }
 
-    void complete_fold(const replica_id& here);
-    void count(const char* what, std::int64_t amount, std::int64_t detail::counter_share::* side);
+    /// Moves the floors of this writer's shares into these shares, and removes those in which nothing counts.
+    void absorb_floors();
+    void fold_ended(const dot_vector& ended);
+
+    // These change the store and the delta alike.
+    void insert(detail::compact_dot minted, const detail::counter_entry& added);
+    void erase(detail::compact_dot under);
+    void erase_with_names(const entry& gone);
 
     resettable_counter_store& mine_;
     resettable_counter_store& delta_;
@@ -176,12 +158,16 @@ private:
 class resettable_counter : public causal<resettable_counter, resettable_counter_store> {
 public:
     using operations = resettable_counter_store::operations;
+    using plain_form = detail::plain_count;
 
     resettable_counter increment(const replica_id& here, std::int64_t amount = 1);
     resettable_counter decrement(const replica_id& here, std::int64_t amount = 1);
     resettable_counter reset(const replica_id& here);
 
     [[nodiscard]] std::int64_t value() const noexcept { return store().value(); }
+
+    /// See detail/plain_form.hpp.
+    [[nodiscard]] bool join_plain(plain_form& delta) { return join_register(delta); }
 };
 
 } // namespace phoenix::crdt

@@ -15,7 +15,8 @@
 // An element stores the id (a dot, see replica.hpp) of its last addition or removal, or several ids after concurrent
 // writes. A removal is kept until the element is added again, or until clear() or compact() drops the removal.
 // compact() does so once every replica has received all writes of the element. Lookups, additions, removals and joining
-// a delta take time independent of the set's size; compact() takes linear time. Sources: C. Baquero's reference
+// a delta take time independent of the set's size; compact() takes linear time. A node drops removals only
+// while all members are present (gc.hpp). Sources: C. Baquero's reference
 // implementation of delta CRDTs; P. S. Almeida et al., Delta State Replicated Data Types (2018); for compact(),
 // C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017).
 #pragma once

@@ -20,8 +20,9 @@
 //
 // Tombstones. Erased elements lose their values but keep their ids, because other replicas may still insert next to
 // them. Consecutive ids are stored together, so a passage that was typed and erased as a whole costs as much as one
-// erased element. A node collects them once all members know of the erasure (gc.hpp), except for at most three erased
-// passages for each live one. A sequence of more than 1,024 passages is collected only once 80 % of them are erased.
+// erased element. A node collects them once all members, even absent ones, know of the erasure (gc.hpp), except for at
+// most three erased passages for each live one. A sequence of more than 1,024 passages is collected only once 80 % of
+// them are erased.
 //
 // Costs. A run consists of elements that one replica inserted in a row, each directly behind the previous one.
 // Inserting into a run later, or erasing a part of it, splits the run into passages. With n passages, at(), index_of(),
@@ -345,11 +346,15 @@ sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint
         return delta;
     }
     const detail::replica_slot slot = seen_.slot_of(here);
-    const std::uint64_t first = std::max(seen_.known(slot).max(), this->start().dots) + 1;
+    const bool is_latest = this->last_inserted_.replica == here;
+    const std::uint64_t previous =
+        std::max(seen_.known(slot).max(), is_latest ? this->last_inserted_.counter : 0);
+    const std::uint64_t first = dot_clock::take_numbers(here, previous, is_latest, values.size());
     if (first > detail::max_counter || values.size() > detail::max_counter - first + 1) {
         throw_error(errc::limit_exceeded,
-                    "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
+                    "expected at most 2^47 - 1 writes of one incarnation: restart the node");
     }
+    this->last_inserted_ = {here, first + values.size() - 1};
     // Copy the values into the delta first, because `values` may point into this sequence.
     const detail::compact_dot in_delta(delta.seen_.slot_of(here), first);
     delta.values_.insert(in_delta, values);

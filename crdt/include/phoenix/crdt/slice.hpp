@@ -29,7 +29,7 @@ enum class slice_purpose : std::uint8_t {
     /// A hash table has no fixed order, so it passes its entries to slice_cursor::add_entry() instead. Of the slices
     /// of such a scan, only the last is hashed.
     hash,
-    /// A single slice, which has the same effect as the whole state when passed as `stable` to collect() and retire()
+    /// A single slice, which has the same effect as the whole state when passed as `stable` to collect() and forget()
     /// (gc.hpp). It is never joined.
     collect,
 };

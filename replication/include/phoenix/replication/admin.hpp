@@ -37,14 +37,10 @@ namespace phoenix::replication {
 
 // --- Removals. docs/operating/membership.md describes the checks that precede them.
 
-/// Says whether a removed node may return. docs/internals/garbage-collection.md explains the folding of counters.
+/// Every removal is for good. The node is *banned*: all others refuse it until it starts with an empty directory, so
+/// changes that only it has are lost. Another member takes over its rights, so the node must have stopped.
 enum class departure : std::uint8_t {
-    /// If the node returns, none of its changes are lost. Counters are not folded while it is away, and
-    /// rights of bounded counters are not taken over.
-    for_now,
-    /// The node is *banned*: all others refuse it until it starts with an empty directory, so changes that only it has
-    /// are lost. Folding resumes. Another member takes over its rights, so the node must have stopped. Refused if a
-    /// shard would lose its last copy, or a write that a majority of its replicas has confirmed.
+    /// Refused if a shard would lose its last copy, or a write that a majority of its replicas has confirmed.
     for_good,
     /// Like `for_good`, but accepts such a loss. The reason of the result and a warning in the log name the shards.
     /// It also reopens the shards whose last copy the node has lost (shard_status::lost_with).
@@ -124,31 +120,30 @@ public:
     /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
     /// good. Shards move to their new holders; placed writes are forwarded, not refused. All other objects must reach
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
-    /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
-    /// departure::for_now, and the reason has a warning. First of all, the node gives up its votes in the groups that
-    /// follow the members (raft::group::follow_members); the call is rejected with net::errc::timed_out if that
-    /// takes too long.
+    /// to the disks of the other members that keep data on disk. First of all, the node gives up its votes in the
+    /// groups that follow the members (raft::group::follow_members); the call is rejected with net::errc::timed_out if
+    /// that takes too long.
     ///
     /// Before anything changes, a node with keyspaces asks the members whether its shards fit. It counts the other
     /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit.
     /// Rejected with errc::unavailable if a linked member does not answer in time, or, with a memory limit, if one is
     /// not linked.
     ///
-    /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
-    /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
-    /// restarted node joins again.
+    /// Rejected if no other member can vote, or if only this one keeps its objects on disk, even if that comes about
+    /// during the call; the node then accepts writes again. If the outcome is unknown, the node still refuses writes
+    /// and goes on leaving; call again to wait. A node that has left joins again if it restarts with an empty
+    /// directory. With its old objects, it is banned.
     [[nodiscard]] net::task<result<std::uint64_t>> leave(net::nanoseconds timeout = default_timeout);
 
-    /// Takes an unreachable node off the list, so that the others no longer wait for it. `kind` says whether it may
-    /// return; a node that was removed for now can be removed for good later. If data depends on the node, the outcome
-    /// `ok` has a reason that names it.
+    /// Takes an unreachable node off the list, so that the others no longer wait for it. It is banned; see
+    /// `departure`. If a loss is accepted, the outcome `ok` has a reason that names it.
     ///
     /// The linked members are asked first, and a rejection changes nothing. The errors are:
     /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or was never a
     ///   member; or departure::for_good may lose data. The reason names the shards.
     /// - errc::memory_full: the node's shards would take a member over its memory limit.
     /// - errc::unavailable: a linked member has not answered in time.
-    [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_now,
+    [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_good,
                                                           net::nanoseconds timeout = default_timeout,
                                                           removal_mode mode = removal_mode::checked);
 
@@ -238,10 +233,11 @@ public:
     /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
     /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
     /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
-    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a
-    /// node that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
+    /// or `rejected`. Also rejected if the node was already removed. With node_options::members, a node that is still
+    /// in that list can be forgotten only with departure::with_loss, and stays a member. This node must outlive the
+    /// task.
     [[nodiscard]] net::task<result<>>
-    remove_member(node_id node, departure kind = departure::for_now,
+    remove_member(node_id node, departure kind = departure::for_good,
                   net::nanoseconds timeout = member_service::default_timeout,
                   removal_mode mode = removal_mode::checked);
 
@@ -272,7 +268,7 @@ public:
     ///
     /// Local changes are kept, and both nodes go on serving. The value counts the objects that have arrived; they stay
     /// joined after a failure, whose outcome is then `unknown`. The first shard that fails ends the call, and is named
-    /// in the reason. The errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and
+    /// in the reason. The errors are errc::not_linked, `busy`, `not_ready`, `incomplete`, `closed` and
     /// `interrupted`. If the task is cancelled, the present transfer goes on, but no other begins. The node must
     /// outlive the task.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
@@ -294,16 +290,13 @@ public:
     /// True if the heartbeats of a node are overdue. False if it was never linked.
     [[nodiscard]] bool is_suspected(node_id node) const noexcept;
 
-    /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
-    [[nodiscard]] std::vector<node_id> absent_members() const;
-
     /// True until enough members have confirmed node::cluster_time(), which can still jump in either direction.
     /// Meanwhile, expired objects are hidden but not deleted, and changing one of them may throw
     /// errc::provisional_time.
     [[nodiscard]] bool is_time_provisional() const noexcept;
 
-    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
-    /// unknown. May decrease when a node restarts or returns.
+    /// Returns a cluster time such that all earlier changes have reached every member; 0 if unknown.
+    /// May decrease when a node restarts or returns.
     [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
     // --- Progress.

@@ -239,12 +239,18 @@ public:
     }
 
     void deliver(const operation& delivered) override {
-        decode(delivered.payload, [&](auto& of, std::string_view key, const auto& what, bool is_kept) {
-            of.edit(key).effect(delivered.id(), dots_of(delivered.past), what, is_kept);
-            if (callbacks_.changed && !is_replaying_) {
-                callbacks_.changed(key);
-            }
-        });
+        decode(delivered.payload,
+               [&]<class Type>(table<Type>& of, std::string_view key, const auto& what, bool is_kept) {
+                   Type& object = of.edit(key);
+                   object.effect(delivered.id(), dots_of(delivered.past), what, is_kept);
+                   if constexpr (Type::folds) {
+                       // Operations that commute need no timestamps. They would pile up while a member is absent.
+                       object.compact(object.context());
+                   }
+                   if (callbacks_.changed && !is_replaying_) {
+                       callbacks_.changed(key);
+                   }
+               });
     }
 
     void stabilize(const crdt::version_vector& stable) override {

@@ -39,7 +39,6 @@ enum class errc : int {
     unavailable, ///< no node can serve the request now, e.g. because a Raft group has no leader or no quorum
     invalid_request, ///< the request is malformed, or the present state forbids it, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
-    reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
     level_not_met,    ///< too few members have acknowledged a write or a read in time
     conflict,         ///< a concurrent change stands in the way, or the condition of an update does not hold
     schema_mismatch,  ///< two releases of the program declare a type, a field or a group differently
@@ -54,10 +53,9 @@ enum class errc : int {
     interrupted,      ///< an operation has begun, and was given up or has failed halfway
     invalid_token,    ///< a causal token is malformed, outdated, or from another cluster
     provisional_time, ///< an object seems to have expired, but the members have not confirmed this node's time
-    members_absent, ///< absent members keep the node from freeing expired and removed data, so it refuses writes
-    unknown_method, ///< the receiver of a call does not serve its method
-    overloaded,     ///< too many calls, writes or commands are waiting
-    handler_failed, ///< the handler of a call has thrown an exception, or has returned an error of its own
+    unknown_method,   ///< the receiver of a call does not serve its method
+    overloaded,       ///< too many calls, writes or commands are waiting
+    handler_failed,   ///< the handler of a call has thrown an exception, or has returned an error of its own
     memory_full, ///< the objects exceed their share of the memory limit, so writes that may add data are refused
     banned,      ///< this node was removed for good, and stays out until it starts with an empty directory
 };

@@ -418,4 +418,9 @@ struct directory_report : snapshot_report {
 /// while a node uses the directory.
 [[nodiscard]] net::task<directory_report> repair_directory(std::string directory);
 
+/// Lets the next node that starts on a restored directory link with members whose data is later. Removed data may then
+/// return. Only for a cluster whose volumes were all restored (docs/operating/disks.md#roll-back-a-volume). Throws
+/// errc::storage_in_use while a node uses the directory, and errc::invalid_request if it has no data.
+[[nodiscard]] net::task<> accept_rollback(std::string directory);
+
 } // namespace phoenix::replication

@@ -202,14 +202,17 @@ public:
             decltype(call(change, std::declval<object_store&>(), std::declval<value_of<T>&>(),
                           std::declval<const crdt::replica_id&>(), std::declval<const Argument&>()));
         if constexpr (std::is_convertible_v<made_type, value_of<T>>) {
-            return add_operation<T, Argument, void>(
-                name, [change](object_store& objects, value_of<T>& state, value_of<T>& delta,
-                               const Argument& argument,
-                               bytes&) { delta = call(change, objects, state, objects.self(), argument); });
+            return add_operation<T, Argument, void>(name, [change](object_store& objects, value_of<T>& state,
+                                                                   value_of<T>& delta,
+                                                                   const Argument& argument, bytes&) {
+                objects.note_pending_state<T>();
+                delta = call(change, objects, state, objects.self(), argument);
+            });
         } else {
             return add_operation<T, Argument, typename made_type::second_type>(
                 name, [change](object_store& objects, value_of<T>& state, value_of<T>& delta,
                                const Argument& argument, bytes& value) {
+                    objects.note_pending_state<T>();
                     made_type made = call(change, objects, state, objects.self(), argument);
                     delta = std::move(made.first);
                     value = crdt::detail::encode_message(made.second);
@@ -485,7 +488,7 @@ private:
     template <class T, class Change>
     static void change_or_refuse(object<T>& target, const Change& change) {
         std::exception_ptr failure;
-        target.shrink([&](value_of<T>& state, const crdt::replica_id& /*self*/) {
+        target.shrink(detail::exact_change{[&](value_of<T>& state, const crdt::replica_id& /*self*/) {
             value_of<T> delta;
             try {
                 change(state, delta);
@@ -499,7 +502,7 @@ private:
                 failure = std::current_exception();
             }
             return delta;
-        });
+        }});
         if (failure) {
             std::rethrow_exception(failure);
         }
@@ -521,25 +524,14 @@ private:
             const bool had_delta = has_delta<stored>(input);
             object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
-            [[maybe_unused]] bool is_new = false;
-            if constexpr (expirable<stored>) {
-                is_new = input.lifetime &&
-                         !input.objects.read<stored>(input.key).exists(input.objects.wall_time());
-            }
             bytes value;
             change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
                 body(input.objects, state, delta, argument, value);
             });
             const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
-                if (input.lifetime && !detail::apply_expiry(target, *input.lifetime, input.keeps_deadline) &&
-                    is_new && *input.lifetime < expiry::unlimited) {
-                    // Even an operation that writes nothing has started the object anew, with the deadline `never`. That
-                    // would outlast the deadline of a concurrent write.
-                    const std::uint64_t end =
-                        input.objects.wall_time() + static_cast<std::uint64_t>(input.lifetime->count());
-                    input.objects.change<stored>(
-                        input.key, [end](stored& all, const auto& here) { return all.expire_at(here, end); });
+                if (input.lifetime) {
+                    detail::apply_expiry(target, *input.lifetime, input.keeps_deadline);
                 }
             }
             return operation_effect{has_own_delta, std::move(value)};

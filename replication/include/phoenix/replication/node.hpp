@@ -143,9 +143,7 @@ public:
     [[nodiscard]] net::task<> until_directory_read();
 
     /// True until this node has caught up or is stopped. Once the directory is read, objects can be changed during this
-    /// time, too. Becomes true again if the node has missed removals that the other nodes have collected
-    /// (docs/reference/guarantees.md). In that case, writes throw errc::reloading until a peer has all earlier changes
-    /// of this node.
+    /// time, too. Becomes true again if the node is taken off the member list.
     [[nodiscard]] bool is_loading() const noexcept;
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the

@@ -85,6 +85,16 @@ template <class Change, class Value, bool HasClock>
     return true;
 }
 
+/// A function for object::update() that returns only the delta of its change. A program's may return a whole state, for
+/// which the receivers need their watermarks.
+template <class Change>
+struct exact_change : Change {
+    static constexpr bool is_exact = true;
+};
+
+template <class Change>
+exact_change(Change) -> exact_change<Change>;
+
 } // namespace detail
 
 /// A handle on an object that was opened as a `Value`. Leave T at its default.
@@ -107,8 +117,8 @@ public:
 
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
-    /// errc::not_ready, `stopping`, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`,
-    /// `limit_exceeded`, `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made
+    /// errc::not_ready, `stopping`, `fenced`, `storage_full`, `unsupported_type`, `limit_exceeded`,
+    /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made
     /// until then stay. A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
     template <class Change>
     void update(Change&& change) {
@@ -131,6 +141,9 @@ public:
         } else if constexpr (expirable<T>) {
             update_expiring([&](auto& value, auto& delta) {
                 if constexpr (returns_delta) {
+                    if constexpr (!requires { std::remove_cvref_t<Change>::is_exact; }) {
+                        store_->note_pending_state<T>();
+                    }
                     delta.join(std::forward<Change>(change)(value, store_->self()));
                 } else {
                     detail::edit_with_clock(*store_, value, store_->self(), delta,
@@ -314,12 +327,13 @@ private:
         store_->template change_object<T>(
             *type_, key_, &index_, [&]([[maybe_unused]] unpacked_object& stored, T& all, T& pending) {
                 // Without a deadline, the time does not matter.
-                const std::uint64_t now = all.deadline() != UINT64_MAX ? store_->wall_time() : 0;
+                const std::uint64_t deadline = all.deadline();
+                const std::uint64_t now = deadline != UINT64_MAX ? store_->wall_time() : 0;
                 if constexpr (requires { all.start_anew(store_->self(), pending); }) {
-                    if (!all.exists(now)) {
+                    if (all.is_removed() || now >= deadline) {
                         stored.start_anew(store_->self());
                     }
-                    all.update_existing(pending, std::forward<Update>(update));
+                    all.update_existing(store_->self(), pending, std::forward<Update>(update));
                 } else {
                     all.update(store_->self(), now, pending, std::forward<Update>(update));
                 }

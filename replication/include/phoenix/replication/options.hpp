@@ -177,21 +177,12 @@ struct anti_entropy_options {
     repair_method method = repair_method::tree_and_sketches;
 };
 
-/// The reaction to absent members that pin too much memory.
-enum class absence_policy : std::uint8_t {
-    /// A majority goes on without them. If only they have seen the renewal of a deadline, the object expires anyway.
-    exclude,
-    /// Local changes throw errc::members_absent until the members return or are removed. No renewal is lost.
-    refuse_writes,
-};
-
 /// The data that garbage collection must keep (docs/reference/guarantees.md, "Absent members").
 struct retention_options {
-    /// Bound on the expired and removed data that absent members may keep in memory, in bytes. 0 stands for a quarter
-    /// of node_options::memory_max or, without that limit, for the size of the live data, but at least 64 MiB.
+    /// The size of the removed objects, in bytes, that a node keeps for absent members. Beyond that, it forgets them, and
+    /// these members need a complete state transfer on their return. 0 stands for a quarter of node_options::memory_max
+    /// or, without that limit, for the size of the live data, but at least 64 MiB.
     std::size_t pinned_bytes_max = 0;
-    /// The reaction above that bound. Use the same policy on all nodes.
-    absence_policy on_absence = absence_policy::exclude;
     /// The time for which the cluster still accepts copied directories and causal tokens of an incarnation that has
     /// ended. It covers up to 256 incarnations of this node. The latest 64 are accepted at any age.
     net::nanoseconds incarnation_retention = std::chrono::days(30);

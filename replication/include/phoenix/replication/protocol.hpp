@@ -57,7 +57,7 @@ class metric_writer;
 /// from the node and during service::run(), but not in the service's destructor.
 struct node_context {
     net::loop& loop;
-    /// The identity of the node. It gets a later incarnation if the node reloads.
+    /// The identity of the node. It gets a later incarnation if the peers know of a higher one.
     const crdt::replica_id& self;
     rpc& calls;
     /// Only for the services of Phoenix itself.

@@ -48,37 +48,44 @@ struct type_memory {
 
 /// How much garbage a node has collected, and which node keeps it from collecting more.
 struct gc_status {
-    /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
+    /// The batches whose removals this node may have forgotten. A peer that lacks any of them, and needs a state
+    /// transfer, gets all objects.
     crdt::version_vector watermark;
+
     /// The number of objects that are removed but not yet collected. `pinned_bytes` is a lower bound on the memory used
-    /// by these objects and by the states that the current collection has copied. While a member is absent, it also
-    /// includes expired objects, and the records of removals inside other objects.
+    /// by these objects and by the states that the present collections have copied. While a member is absent, it also
+    /// includes the expired objects.
     std::size_t removed_objects = 0;
     std::size_t pinned_bytes = 0;
-    /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
+
+    /// The node for which a collection waits; 0 if there is none. This is the local node's own id in three
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or its version of a type
-    /// cannot hold some changes. If objects are pinned and no collection is overdue, this is
-    /// one of the former members that may return.
+    /// cannot hold some changes.
     node_id blocked_by = 0;
-    /// The time since the present collection began, or since objects were pinned. A collection usually takes some
-    /// milliseconds.
+
+    /// The time since that collection began. A collection usually takes some milliseconds.
     net::nanoseconds waiting{0};
-    /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none. This may be
-    /// a former member that has not been removed permanently with node_admin::remove_member.
+
+    /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none.
     node_id fold_blocked_by = 0;
-    /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
-    /// and go on without those in `excluded`.
+
+    /// Ids of the members that cannot be reached, ascending.
     std::vector<node_id> absent;
-    std::vector<node_id> excluded;
-    /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack.
-    std::size_t unsent_deltas = 0;
+
     /// Counters since the start of the process.
     std::uint64_t collected_objects = 0;
     std::uint64_t folded_objects = 0;
-    std::uint64_t reloads = 0;
+
+    /// Collections that went on without some member, because there was no room for their tombstones.
+    std::uint64_t early_collections = 0;
+
     /// Objects that this node has removed after their deadlines. One member does this on behalf of all, and so
-    /// does any that is short of memory.
+    /// does any that is short of memory. The early ones were removed before all members had been heard.
     std::uint64_t expired_objects = 0;
+    std::uint64_t early_expirations = 0;
+
+    /// Renewals of deadlines that arrived after their objects had been removed.
+    std::uint64_t late_renewals = 0;
 };
 
 // --- Convergence.
@@ -134,7 +141,7 @@ struct convergence_status {
     std::uint64_t repaired = 0;
     /// The time that the node's thread has spent on hashing, comparing and repairing ordinary objects.
     net::nanoseconds busy{0};
-    /// Number of members apart from this node, including absent and excluded ones.
+    /// Number of members apart from this node, including absent ones.
     std::uint64_t other_members = 0;
     /// Number of these members that are linked, and whose row in `peers` is `equal`.
     std::uint64_t converged_members = 0;
@@ -212,7 +219,9 @@ struct keyspace_counters {
     std::uint64_t collected_objects = 0;
     std::uint64_t expired_objects = 0;
     std::uint64_t repaired_objects = 0;
-    std::uint64_t reloads = 0;
+    std::uint64_t early_collections = 0;
+    std::uint64_t early_expirations = 0;
+    std::uint64_t late_renewals = 0;
     /// Copies of a cache (keyspace_options::is_cache) that have opened although an absent holder may have more data.
     std::uint64_t opened_without_evidence = 0;
 };
@@ -319,8 +328,6 @@ struct delta_counters {
     std::uint64_t transfers_joined = 0;
     /// Objects whose whole state was sent in a batch of this node.
     std::uint64_t objects_published = 0;
-    /// Transfers and whole objects that this node has sent or accepted while it was stale.
-    std::uint64_t stale_handovers = 0;
     /// Received timestamps that were ignored because they were too far ahead of this node's time.
     std::uint64_t stamps_refused = 0;
 };
@@ -354,9 +361,6 @@ struct durability_status {
     bool is_damaged = false;
     /// True while changes are made faster than the disk can write them (node_admin::is_disk_behind).
     bool is_behind = false;
-    /// True if the node has loaded its data again, and has not regained all changes that are on its disk, because the
-    /// peers that had them are gone. A restart restores these changes.
-    bool needs_restart = false;
 };
 
 // --- Connections.
@@ -504,8 +508,6 @@ struct buffer_status {
 struct auxiliary_memory {
     /// The logs of the placed shards.
     std::size_t shard_logs = 0;
-    /// Changes that have left a log, and are kept until the other nodes have them.
-    std::size_t unsent = 0;
     /// The slices of large collections that are still arriving.
     std::size_t transfers = 0;
     /// The entries that the Raft groups keep until their next snapshots.
@@ -516,7 +518,7 @@ struct auxiliary_memory {
     std::size_t local_fields = 0;
 
     [[nodiscard]] std::size_t total() const noexcept {
-        return shard_logs + unsent + transfers + raft_logs + views + local_fields;
+        return shard_logs + transfers + raft_logs + views + local_fields;
     }
 };
 

@@ -80,6 +80,7 @@ public:
         bool keeps_rights;
         bool is_expirable;
         bool keeps_tombstones;
+        bool needs_closings;
         std::string (*shape)();
         unpacked_object* (*create)(const object_type& type, std::string_view key);
         object_delta* (*create_delta)();
@@ -118,6 +119,9 @@ public:
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
+
+    /// True if the type has garbage, and does not forget alone (crdt/gc.hpp).
+    [[nodiscard]] bool needs_closings() const noexcept { return traits_.needs_closings; }
 
     /// The type's number on the wire: see type_id().
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -233,6 +237,7 @@ object_type::traits compiled_type<T>::traits() {
             .keeps_rights = crdt::keeps_rights<state>,
             .is_expirable = expirable<state>,
             .keeps_tombstones = crdt::keeps_tombstones<state>,
+            .needs_closings = crdt::collectable<state> && !crdt::forgets_alone<state>,
             .shape = [] { return detail::shape_of<content>(); },
             .create = typed_object<state>::create,
             .create_delta = []() -> object_delta* { return new typed_delta<state>(); },

@@ -20,7 +20,6 @@
 #pragma once
 
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/or_map.hpp>
@@ -107,19 +106,25 @@ using map_store = crdt::or_map_store<valid_key<Key>, typename mapped<Value>::sto
 
 /// A signed 64-bit count, which is read with value(). Its editor has increment(amount), decrement(amount) and reset().
 /// Concurrent changes add up.
-class counter : public crdt::folding_counter {
+class counter : public crdt::causal<counter, crdt::resettable_counter_store> {
 public:
     static constexpr bool is_expiring = true;
     /// Many programs register a crdt::pn_counter as version 1 of "counter".
     static constexpr std::uint32_t type_version = 2;
 
     using nested_store = crdt::resettable_counter_store;
+    using operations = nested_store::operations;
+    using plain_form = crdt::detail::plain_count;
 
-    counter() = default;
+    [[nodiscard]] std::int64_t value() const noexcept { return store().value(); }
 
-    counter(folding_counter state) noexcept : folding_counter(std::move(state)) {}
+    counter increment(const crdt::replica_id& here, std::int64_t amount = 1) {
+        return mutate(here, [&](auto&& count) { count.increment(amount); });
+    }
 
-    using folding_counter::increment;
+    counter decrement(const crdt::replica_id& here, std::int64_t amount = 1) {
+        return mutate(here, [&](auto&& count) { count.decrement(amount); });
+    }
 
     template <bool IsEditor = false>
     void increment(std::int64_t /*amount*/ = 1) const {
@@ -127,29 +132,8 @@ public:
                       "* and -> only read an object: change it with update([](auto count) { ... })");
     }
 
-    // --- The concepts of crdt/ require these functions to return the type itself.
-
-    counter apply(const crdt::replica_id& here, const operation& what) {
-        return folding_counter::apply(here, what);
-    }
-
-    counter remove_all(const crdt::replica_id& here) { return folding_counter::remove_all(here); }
-
-    counter prepare_fold(const crdt::replica_id& here) { return folding_counter::prepare_fold(here); }
-
-    counter complete_fold(const crdt::replica_id& here) { return folding_counter::complete_fold(here); }
-
-    counter retire(const crdt::replica_id& here, const counter& stable) {
-        return folding_counter::retire(here, stable);
-    }
-
-    [[nodiscard]] counter delta_and_merge(const counter& theirs) {
-        return folding_counter::delta_and_merge(theirs);
-    }
-
-    [[nodiscard]] bool join_plain(plain_form& delta) { return folding_counter::join_plain(delta); }
-
-    [[nodiscard]] static counter read(crdt::byte_reader& in) { return folding_counter::read(in); }
+    /// Called by the node: see crdt/detail/plain_form.hpp.
+    [[nodiscard]] bool join_plain(plain_form& delta) { return join_register(delta); }
 };
 
 /// A set like crdt::or_set, with contains(), size(), empty() and iteration in unspecified order. Its editor has

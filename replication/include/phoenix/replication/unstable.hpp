@@ -18,11 +18,9 @@
 // The texts of keys and nodes in messages: quote_key(), describe_nodes() and the like.
 #include <phoenix/replication/detail/identity.hpp>
 
-// The parts of the peer's own CRDT: a store behind a pointer, large values without copies, and tables of entries.
+// The parts of the peer's own CRDT: a store behind a pointer, and large values without copies.
 #include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/detail/buffer_builder.hpp>
-#include <phoenix/crdt/detail/entry_hashes.hpp>
-#include <phoenix/crdt/detail/key_table.hpp>
 
 #include <cstddef>
 #include <functional>
@@ -56,13 +54,18 @@ struct unstable {
     [[nodiscard]] static update_log& updates(node& owner) noexcept;
 
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. The node then
-    /// goes by this function when it hurries expiry, garbage collection and exclusions. A minority leaves it to the
-    /// program to refuse writes. The function is called on the loop's thread, and must be fast. With such a function,
-    /// the node itself never throws errc::memory_full, but reports that it refuses writes above the limit.
+    /// goes by this function when it hurries expiry and garbage collection. The program refuses writes, and calls
+    /// object_store::note_growth() for each write that needs memory, even a refused one. The function is called on the
+    /// loop's thread, and must be fast. With such a function, the node itself never throws errc::memory_full, but
+    /// reports that it refuses writes above the limit.
     static void set_memory_gauge(node& owner, std::function<std::size_t()> gauge);
 
     /// True above three quarters of node_options::memory_max.
     [[nodiscard]] static bool is_memory_short(node& owner);
+
+    /// Returns the cluster time up to which expired data may be removed: node_admin::stable_time(), or a later time while
+    /// a member is absent and writes are about to be refused (object_store::note_growth).
+    [[nodiscard]] static std::uint64_t expiry_time(node& owner);
 
     /// Asks the members for their times, so that node_admin::stable_time() advances within two calls instead of seconds.
     /// For a type that implements expiry by itself, while memory is short. Returns the time for the next call, or

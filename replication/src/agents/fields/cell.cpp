@@ -2,79 +2,77 @@
 
 namespace phoenix::replication::agents::detail {
 
-namespace {
-
-[[nodiscard]] constexpr bool is_retired_time(std::uint64_t entry) noexcept {
-    return entry % 2 == 1;
+void write_time::add_to(crdt::version_vector& times) const {
+    times.advance({node, 0}, std::min(std::max(nanoseconds, times.at({node, 0}) + 1), nanoseconds_max));
 }
 
-} // namespace
-
-write_times write_times::record(node_id node, std::uint64_t time) {
-    std::uint64_t& entry = entries_.all_of(node)[0];
-    entry = std::max(entry, 2 * std::min(std::max(time, entry / 2 + 1), time_max));
-    write_times delta;
-    delta.entries_.append(node, {entry});
-    return delta;
+void write_time::write(crdt::byte_writer& out) const {
+    out.write_varint(node);
+    out.write_fixed64(nanoseconds);
 }
 
-write_times write_times::live() const {
-    write_times found;
-    for (const auto& each : entries_) {
-        if (!is_retired_time(each.total[0])) {
-            found.entries_.append(each.key, each.total);
+write_time write_time::read(crdt::byte_reader& in) {
+    const write_time made{node_id(in.read_varint()), in.read_fixed64()};
+    if (made.nanoseconds == 0 || made.nanoseconds > nanoseconds_max) {
+        in.fail("a time from 1 to 2^63 - 1");
+    }
+    return made;
+}
+
+void write_times::record(const crdt::replica_id& here, write_time time, write_times& delta) {
+    for (const auto& each : entries_.store().values()) {
+        if (each.value.node == time.node) {
+            time.nanoseconds = std::max(time.nanoseconds, each.value.nanoseconds + 1);
         }
     }
-    return found;
+    time.nanoseconds = std::min(time.nanoseconds, write_time::nanoseconds_max);
+    const auto is_replaced = [&](const crdt::dot&, const write_time& earlier) {
+        return earlier.node == time.node;
+    };
+    entries_.replace_if(here, delta.entries_, is_replaced, time);
+}
+
+void write_times::clear(const crdt::replica_id& here, write_times& delta) {
+    entries_.clear(here, delta.entries_);
 }
 
 crdt::version_vector write_times::to_vector() const {
     crdt::version_vector found;
-    for (const write_times all = live(); const auto& each : all.entries_) {
-        found.advance({node_id(each.key), 0}, each.total[0] / 2);
+    for (const auto& each : entries_.store().values()) {
+        found.advance({each.value.node, 0}, each.value.nanoseconds);
     }
     return found;
 }
 
-write_times write_times::retire() {
+bool write_times::has_garbage() const {
+    return entries_.has_garbage();
+}
+
+void write_times::collect(const write_times& stable, const crdt::replica_id& here) {
+    entries_.collect(stable.entries_, here);
+}
+
+void write_times::forget(const write_times& earlier, const crdt::dot_vector& watermark) {
+    entries_.forget(earlier.entries_, watermark);
+}
+
+write_times write_times::forgotten(const crdt::dot_vector& watermark) const {
     write_times delta;
-    for (const write_times all = live(); const auto& each : all.entries_) {
-        delta.entries_.append(each.key, {each.total[0] + 1});
-    }
-    join(delta);
+    delta.entries_ = entries_.forgotten(watermark);
     return delta;
 }
 
-bool write_times::has_garbage() const noexcept {
-    return std::ranges::any_of(entries_, [](const auto& each) { return is_retired_time(each.total[0]); });
-}
-
-void write_times::collect(const write_times& stable) {
-    write_times kept;
-    for (const auto& each : entries_) {
-        if (!is_retired_time(each.total[0]) || stable.entries_.find(each.key) != each.total) {
-            kept.entries_.append(each.key, each.total);
-        }
-    }
-    *this = std::move(kept);
-}
-
-void write_times::keep_only(std::span<const crdt::replica_id> writers) {
-    write_times kept;
-    for (const auto& each : entries_) {
-        if (is_retired_time(each.total[0]) ||
-            std::ranges::count(writers, node_id(each.key), &crdt::replica_id::node) > 0) {
-            kept.entries_.append(each.key, each.total);
-        }
-    }
-    *this = std::move(kept);
+write_times write_times::forgotten(const crdt::dot_vector& watermark, const write_times& other) const {
+    write_times delta;
+    delta.entries_ = entries_.forgotten(watermark, other.entries_);
+    return delta;
 }
 
 void write_times::join(const write_times& theirs) {
     entries_.join(theirs.entries_);
 }
 
-bool write_times::leq(const write_times& theirs) const noexcept {
+bool write_times::leq(const write_times& theirs) const {
     return entries_.leq(theirs.entries_);
 }
 
@@ -83,25 +81,12 @@ std::size_t write_times::heap_bytes(crdt::heap_meter meter) const {
 }
 
 void write_times::write(crdt::byte_writer& out) const {
-    out.write_varint(entries_.size());
-    for (const auto& each : entries_) {
-        out.write_varint(each.key);
-        out.write_fixed64(each.total[0]);
-    }
+    entries_.write(out);
 }
 
 write_times write_times::read(crdt::byte_reader& in) {
     write_times made;
-    std::uint64_t previous = 0;
-    for (std::size_t left = in.read_count(1 + sizeof(std::uint64_t), "times of writes"); left > 0; --left) {
-        const std::uint64_t node = in.read_varint();
-        const std::uint64_t entry = in.read_fixed64();
-        if (entry == 0 || (!made.is_bottom() && node <= previous)) {
-            in.fail("ascending nodes with times above zero");
-        }
-        made.entries_.append(node, {entry});
-        previous = node;
-    }
+    made.entries_ = crdt::detail::dotted_values<write_time>::read(in);
     return made;
 }
 

@@ -30,15 +30,16 @@ struct cell_version {
     std::uint64_t change = 0;
     /// The number of the copy's last change.
     std::uint64_t as_of = 0;
-    /// Grows when the copy collects tombstones, which does not count as a change; 0 if it has no such cell.
+    /// Grows when the copy collects tombstones, which does not count as a change. If it has no such cell,
+    /// grows when it may have collected one whose dots were not announced yet (dot_loans.hpp).
     std::uint64_t collections = 0;
-    /// The numbers above which the copy's dots and shares continue: see crdt::write_start().
-    std::string start = {};
+    /// These two are those of the crdt::dot_clock under which the caller may compute a delta, if it has asked for a loan.
+    std::uint64_t dots_floor = 0;
+    std::uint64_t dots_forgotten = 0;
     bool is_expired = false;
 
     [[nodiscard]] bool has_state_of(const cell_version& other) const noexcept {
-        return copy == other.copy && change == other.change && collections == other.collections &&
-               start == other.start;
+        return copy == other.copy && change == other.change && collections == other.collections;
     }
 
     [[nodiscard]] bool is_later_than(const cell_version& other) const noexcept {
@@ -52,6 +53,10 @@ struct cell_request {
     std::uint64_t type = 0;
     /// The state that the caller has already.
     cell_version known = {};
+    /// The time for which the caller borrows the copy's dots (dot_loans.hpp), up to `loan_ms_max`; 0 if it only reads.
+    std::uint64_t loan_ms = 0;
+
+    static constexpr std::uint64_t loan_ms_max = 8000;
 };
 
 struct cell_report {
@@ -75,6 +80,8 @@ struct cell_write {
     cell_edit edit = {};
     /// The state from which the edit was computed, if it depends on one.
     std::optional<cell_version> condition = {};
+    /// The number of counters above the condition's `dots_floor` that a delta has used.
+    std::uint32_t borrowed_dots = 0;
 };
 
 struct cell_written {

@@ -1,5 +1,6 @@
 #include "agents/fields/cell_requests.hpp"
 
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "agents/fields/cell_operations.hpp"
@@ -10,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <map>
 
 namespace phoenix::replication::agents::detail {
@@ -80,18 +82,13 @@ void offer_to_page(const stored_object& cell, const field_definition& field, con
 [[nodiscard]] cell_version version_in(const object_store& store, const object_type& type,
                                       std::string_view key) {
     cell_version version{.copy = store.self(), .as_of = store.changes()};
-    crdt::byte_writer start;
     if (const stored_object* const found = store.find_object(type, key)) {
         version.change = found->changed();
         version.collections = store.table().rebuilds();
         version.is_expired = found->is_expired(store.wall_time());
-        static_cast<const unpacked_object&>(store.use(*found)).write_start(start);
-    } else {
-        const std::unique_ptr<unpacked_object> fresh = type.create({});
-        fresh->start_above(store.erased_numbers());
-        fresh->write_start(start);
+    } else if (type.needs_closings()) {
+        version.collections = store.barriers_answered();
     }
-    version.start = text_of(start.bytes());
     return version;
 }
 
@@ -103,6 +100,11 @@ void offer_to_page(const stored_object& cell, const field_definition& field, con
         crdt::byte_writer out;
         report.type = call.objects.write_state(*call.objects.find_object(type, call.key), out);
         report.state = text_of(out.bytes());
+    }
+    if (request.loan_ms > 0) {
+        const std::chrono::milliseconds time(std::min(request.loan_ms, cell_request::loan_ms_max));
+        report.version.dots_floor = call.objects.lend_dots(type, net::later(context.loop.now(), time));
+        report.version.dots_forgotten = call.objects.dots().forgotten;
     }
     return report;
 }
@@ -123,6 +125,7 @@ void offer_to_page(const stored_object& cell, const field_definition& field, con
     const field_definition& field = requested_field(context, call.key, request.type);
     cell_edit& edit = request.edit;
     cell_written reply{.replica = call.objects.self().node};
+    const bool is_delta = edit.what == cell_edit::action::delta;
     // Only states can be converted from the previous version.
     const bool is_previous = request.type != field.stored->id();
     reply.needs_state = is_previous && edit.what == cell_edit::action::operations;
@@ -130,17 +133,28 @@ void offer_to_page(const stored_object& cell, const field_definition& field, con
         const cell_version present = version_in(call.objects, *field.stored, call.key);
         reply.needs_state |=
             !present.has_state_of(*request.condition) || present.is_expired != request.condition->is_expired;
-    } else if (edit.what == cell_edit::action::delta) {
+        if (present.copy == request.condition->copy) {
+            const bool is_in_time = call.objects.redeem_dots(request.condition->dots_floor);
+            reply.needs_state |= is_delta && !is_in_time;
+        }
+    } else if (is_delta) {
         throw_error(errc::invalid_request, "expected a delta with the state from which it was computed");
     }
     if (reply.needs_state) {
         return reply;
     }
-    if (is_previous && edit.what == cell_edit::action::delta && !edit.parts.empty()) {
+    if (is_previous && is_delta && !edit.parts.empty()) {
         edit.parts.front() = field.values.conversion->up(edit.parts.front());
     }
     observe_stamp(call.objects, edit.stamp);
     const std::shared_ptr<field_slot> slot = context.open(call.key);
+    crdt::dot_clock& dots = call.objects.dots();
+    const scope_exit restore([&dots, floor = dots.floor] { dots.floor = std::max(dots.floor, floor); });
+    if (is_delta) {
+        // If the cell has expired, both nodes clear it before the edit, and must use the same dots for that.
+        dots.floor = request.condition->dots_floor;
+        dots.last = std::max(dots.last, dots.floor + request.borrowed_dots);
+    }
     try {
         const std::unique_ptr<field_operation> change = requested_operation(*slot, edit);
         // The keyspace has checked the memory.

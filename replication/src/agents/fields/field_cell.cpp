@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <algorithm>
@@ -12,6 +13,9 @@
 namespace phoenix::replication::agents::detail {
 
 namespace {
+
+/// A loan of dots delays the replica's garbage collection. So it is short at first, and doubles with each attempt.
+constexpr std::uint64_t first_loan_ms = 500;
 
 [[nodiscard]] net::task<net::semaphore::permit> acquire_permit(net::semaphore* from) {
     co_return co_await from->acquire();
@@ -106,16 +110,16 @@ std::shared_ptr<const unpacked_object> field_cell::decode(const cell_report& rep
     } else if (report.type != type.id()) {
         throw_error(errc::schema_mismatch, "expected a state in a known version of the type " + type.name());
     }
-    made->read_packed(state, view_of(report.version.start));
+    made->read_packed(state);
     return made;
 }
 
 net::task<result<>> field_cell::fetch(consistency_level wanted, causal_token awaited,
-                                      net::monotonic_time deadline) {
+                                      net::monotonic_time deadline, std::uint64_t loan_ms) {
     const std::shared_ptr<const fetched_cell> known = fetched_;
     fetched_cell answer{.object = nullptr, .version = {}, .token = std::move(awaited)};
     const cell_request request{context_.store.version_of(*field_.stored),
-                               known ? known->version : cell_version()};
+                               known ? known->version : cell_version(), loan_ms};
     const encoded_state argument = crdt::encode(request);
     const raw_options extras{.token = &answer.token, .preferred = replica_};
     const auto reply = co_await home_.call(context_.requests.read, operation_kind::query, key(), argument,
@@ -132,6 +136,9 @@ net::task<result<>> field_cell::fetch(consistency_level wanted, causal_token awa
         co_return result<>::rejected(errc::schema_mismatch, e.what());
     }
     observe_stamp(context_.store, report.value.stamp);
+    if (loan_ms > 0) {
+        loan_ = answer.version;
+    }
     if (fetched_ == nullptr || !fetched_->version.is_later_than(answer.version)) {
         fetches_ += fetched_ != nullptr && fetched_->version.has_state_of(answer.version) ? 0 : 1;
         replica_ = answer.version.copy.node;
@@ -253,7 +260,12 @@ bool field_cell::describe(field_operation& change, bool has_state, cell_write& r
     failure = nullptr;
     try {
         if (has_state) {
-            const cell_version& version = request.condition.emplace(fetched_->version);
+            cell_version& version = request.condition.emplace(fetched_->version);
+            version.dots_floor = loan_.dots_floor;
+            crdt::dot_clock clock{version.copy, version.dots_floor, version.dots_floor, loan_.dots_forgotten};
+            const crdt::dot_clock::scope writing(clock);
+            const scope_exit at_end(
+                [&] { request.borrowed_dots = static_cast<std::uint32_t>(clock.last - clock.floor); });
             const cell_base base{*fetched_->object, version.copy, version.is_expired};
             static_cast<void>(change.describe(request.edit, &base));
         } else if (!change.describe(request.edit, nullptr)) {
@@ -290,12 +302,14 @@ net::task<result<sent_update>> field_cell::send(field_operation* change, causal_
         // An update that needs only one round trip would otherwise overtake an earlier one.
         permit = co_await until_sole_writer(deadline);
     }
+    std::uint64_t loan_ms = first_loan_ms / 2;
     for (bool needs_state = false;; needs_state = true) {
         if (needs_state) {
             if (!permit) {
                 permit = co_await until_sole_writer(deadline);
             }
-            const result<> fresh = co_await fetch(any, awaited, deadline);
+            loan_ms = std::min(2 * loan_ms, cell_request::loan_ms_max);
+            const result<> fresh = co_await fetch(any, awaited, deadline, loan_ms);
             if (!fresh && written.value.needs_state && context_.loop.now() >= deadline) {
                 throw refusal(errc::conflict, "other nodes kept changing the field");
             }
@@ -304,6 +318,9 @@ net::task<result<sent_update>> field_cell::send(field_operation* change, causal_
             }
             if (!is_here()) {
                 co_await reach_floor(change, deadline);
+            }
+            if (!loan_.has_state_of(fetched_->version)) {
+                continue; // a later read has brought another state
             }
         }
         if (!describe(*change, needs_state, request, failure)) {

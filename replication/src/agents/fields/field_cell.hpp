@@ -122,9 +122,9 @@ public:
     /// refresh().
     [[nodiscard]] net::task<> until_loaded(field_call call);
 
-    /// Fetches a cell that is elsewhere, from a replica that has reached `awaited`.
+    /// Fetches a cell that is elsewhere, from a replica that has reached `awaited`. See cell_request::loan_ms.
     [[nodiscard]] net::task<result<>> fetch(consistency_level wanted, causal_token awaited,
-                                            net::monotonic_time deadline);
+                                            net::monotonic_time deadline, std::uint64_t loan_ms = 0);
 
     /// Names the state that the accessors show. Throws like node::token(). Precondition: is_known().
     [[nodiscard]] causal_token token() const { return is_here() ? home_.token() : fetched_->token; }
@@ -159,6 +159,8 @@ private:
     bool is_fetched_ = false;
     /// The number of answers that have brought another state.
     std::uint64_t fetches_ = 0;
+    /// The version in the last answer that has lent dots.
+    cell_version loan_;
     /// The replica that has answered last, which requests prefer.
     node_id replica_ = 0;
     /// The conditional writes of this node take turns, or all but one of them would have to be repeated.

@@ -100,9 +100,9 @@ struct field_context {
     std::uint64_t last_write_time = 0;
     std::uint64_t writers = 0;
 
-    /// Returns a time for write_times, which is later than all earlier results.
+    /// Returns a time for a write_time, which is later than all earlier results.
     [[nodiscard]] std::uint64_t next_write_time() {
-        const std::uint64_t now = std::min(store.wall_time(), write_times::time_max / 1000) * 1000;
+        const std::uint64_t now = std::min(store.wall_time(), write_time::nanoseconds_max / 1000) * 1000;
         return last_write_time = std::max(now, last_write_time + 1);
     }
 

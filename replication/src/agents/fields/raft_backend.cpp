@@ -92,9 +92,9 @@ net::task<field_source> raft_backend::read(field_call call) {
     co_return committed_value();
 }
 
-write_times raft_backend::times() {
+crdt::version_vector raft_backend::times() {
     const raft::kv_value* const found = context_.agreed_copy.find(slot_.key());
-    return found != nullptr ? decode_agreed(found->text).times : write_times();
+    return found != nullptr ? decode_agreed(found->text).times : crdt::version_vector();
 }
 
 std::vector<node_id> raft_backend::replicas() const {
@@ -170,7 +170,7 @@ void raft_backend::apply(field_operation& change, draft& target) {
     const std::optional<std::chrono::milliseconds> ttl = field_.declared.ttl();
     const bool sets_deadline = change.is_modification && (ttl || !before.is_deadline_chosen);
     if (change.is_modification) {
-        next.times.record(slot_.node(), context_.next_write_time());
+        write_time{slot_.node(), context_.next_write_time()}.add_to(next.times);
         next.is_deadline_chosen = !sets_deadline;
     }
     const std::size_t bytes = next.state.size() + crdt::encode(next.times).size() + 4 * slot_.key().size();

@@ -34,7 +34,8 @@ struct agreed_field {
     crdt::timestamp stamp = {};
     /// The incarnation under which all nodes write `state`. They can share it, since each state derives from the last.
     std::uint64_t writer = 0;
-    write_times times = {};
+    /// See write_time::add_to().
+    crdt::version_vector times = {};
     /// True after expire_after(). An update keeps such a deadline, but not one from the TTL of an earlier release.
     bool is_deadline_chosen = false;
 };
@@ -52,7 +53,7 @@ public:
     std::optional<field_source> held() override;
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
-    write_times times() override;
+    crdt::version_vector times() override;
 
     /// See field_slot::stamp().
     [[nodiscard]] crdt::timestamp stamp();

@@ -169,10 +169,10 @@ std::vector<node_id> store_backend::replicas() const {
     return cell_.home().replicas();
 }
 
-write_times store_backend::times() {
+crdt::version_vector store_backend::times() {
     cell_.refresh();
     const stored_object* const object = cell_.stored_value().object;
-    return object != nullptr ? field_.cells->times(*object).live() : write_times();
+    return object != nullptr ? field_.cells->times(*object).to_vector() : crdt::version_vector();
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -23,7 +23,7 @@ public:
     std::optional<field_source> try_read() override;
     net::task<field_source> read(field_call call) override;
     std::vector<node_id> replicas() const override;
-    write_times times() override;
+    crdt::version_vector times() override;
 
 private:
     /// Returns the level at which the policy's durability is met.

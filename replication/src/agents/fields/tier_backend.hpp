@@ -47,15 +47,13 @@ public:
 
     /// Returns the times of the field's writes, as of the last read. An empty field has none, and only the
     /// shared tiers keep them.
-    [[nodiscard]] virtual write_times times() { return {}; }
+    [[nodiscard]] virtual crdt::version_vector times() { return {}; }
 
 protected:
     /// Refuses to add data while the memory is full.
     static void check_memory(object_store& store, const field_operation* change = nullptr) {
-        if (store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
-            throw refusal(errc::memory_full, "the objects of node " + std::to_string(store.self().node) +
-                                                 " exceed their share of node_options::memory_max: "
-                                                 "free memory with remove() or shrink(), or raise the limit");
+        if ((change == nullptr || change->may_add_data()) && !store.admits_growth()) [[unlikely]] {
+            throw refusal(errc::memory_full, store.describe_full_memory());
         }
     }
 

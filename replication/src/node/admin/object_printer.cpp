@@ -71,7 +71,6 @@ private:
     const store_finder ordinary_ = [this]() -> const object_store& {
         return objects_;
     };
-    const crdt::replica_id began_as_ = source_.self();
     const objects_command command_;
     command_output& out_;
     /// The keyspace whose objects are being printed; empty for the ordinary objects.
@@ -119,9 +118,10 @@ net::task<> object_printer::print_keyspace(const backed_up_keyspace& space) {
         const store_finder store = [&, number, began_as = found->self()]() -> const object_store& {
             shard* const copy = space.serving_copy(number);
             if (copy == nullptr || copy->is_loading() || copy->self() != began_as) {
-                throw_error(errc::not_ready, fmt::format("shard {} of keyspace {} has moved or reloaded, so "
-                                                         "objects may be missing: repeat the command",
-                                                         number, keyspace_));
+                throw_error(errc::not_ready,
+                            fmt::format("shard {} of keyspace {} has moved or is loading, so "
+                                        "objects may be missing: repeat the command",
+                                        number, keyspace_));
             }
             return copy->objects();
         };
@@ -146,12 +146,10 @@ net::task<> object_printer::pause() {
 }
 
 void object_printer::expect_loaded() const {
-    // A reload begins a new incarnation. It may have begun and ended while the client was slow.
-    if (source_.is_loading() || source_.self() != began_as_) {
-        throw_error(
-            errc::not_ready,
-            fmt::format("node {} is loading or has reloaded, so objects may be missing: repeat the command",
-                        source_.self().node));
+    if (source_.is_loading()) {
+        throw_error(errc::not_ready,
+                    fmt::format("node {} is loading, so objects may be missing: repeat the command",
+                                source_.self().node));
     }
 }
 

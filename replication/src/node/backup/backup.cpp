@@ -189,7 +189,7 @@ net::task<> backup_run::save_ordinary_objects() {
     const net::nanoseconds stall_max = std::chrono::minutes(1);
     for (detail::shard_export pass(copy, self, core_.loop().now(), stall_max); !pass.is_done();) {
         if (!pass.is_valid(copy, core_.loop().now())) {
-            throw_error(errc::unavailable, "writing a backup: the node has begun to reload its data, or the "
+            throw_error(errc::unavailable, "writing a backup: the node has begun to load again, or the "
                                            "backup's destination has stalled");
         }
         const std::vector<std::byte> item = pass.next(copy, core_.loop().now());

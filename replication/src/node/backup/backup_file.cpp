@@ -14,7 +14,7 @@ namespace {
 
 /// The generation of all blocks, which tells a backup from other block files: "BKUP".
 constexpr std::uint64_t backup_file_id = 0x5055'4B42;
-constexpr std::uint64_t backup_format = 6;
+constexpr std::uint64_t backup_format = 7;
 
 [[noreturn]] void refuse_backup(const net::file& file, std::string_view found) {
     throw_error(errc::unreadable_data,
@@ -143,12 +143,12 @@ void shard_summary::write(crdt::byte_writer& out) const {
     out.write_varint(objects);
     crdt::write_value(out, types);
     crdt::write_value(out, latest);
-    out.write_varint(incarnation);
+    writers.write(out);
 }
 
 shard_summary shard_summary::read(crdt::byte_reader& in) {
     return {in.read_varint(), crdt::read_value<std::set<std::uint64_t>>(in),
-            crdt::read_value<crdt::timestamp>(in), in.read_varint()};
+            crdt::read_value<crdt::timestamp>(in), crdt::dot_vector::read(in)};
 }
 
 backup_summary backup_index::summary() const {

@@ -6,6 +6,7 @@
 
 #include <phoenix/codec/detail/generated/common.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
@@ -62,9 +63,10 @@ struct shard_summary {
     std::uint64_t objects = 0;
     /// The ids of their types.
     std::set<std::uint64_t> types = {};
-    /// Upper bounds for the timestamps in the objects, and for the incarnations of their writers.
+    /// An upper bound for the timestamps in the objects.
     crdt::timestamp latest = {};
-    std::uint64_t incarnation = 0;
+    /// One closed entry for each node that may have written to them.
+    crdt::dot_vector writers = {};
 };
 
 struct group_position {

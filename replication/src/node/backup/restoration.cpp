@@ -198,7 +198,9 @@ std::uint64_t restoration::begin() {
     node_.formats.restore(index_.formats.rows, path_);
     std::uint64_t highest = 0;
     for (const auto& [id, saved] : index_.shards) {
-        highest = std::max(highest, saved.summary.incarnation);
+        for (const crdt::dot_vector::entry& each : saved.summary.writers) {
+            highest = std::max(highest, each.replica.incarnation);
+        }
     }
     node_.loop.log(net::log_level::info, node_component, "restoring",
                    fmt::format("restoring {}, a backup of cluster {}", path_, index_.head.cluster),
@@ -296,10 +298,13 @@ net::task<> restoration::load(shard_id id) {
     // Later writes must win over the saved ones, even if the clocks of the new cluster are behind.
     copy->objects().timestamps().restore(saved.summary.latest);
     section_reader in(file_, saved.pieces);
-    for (;;) {
-        std::vector<std::byte> chunk = co_await in.next_chunk();
+    for (bool is_announced = false;;) {
+        std::vector<std::byte> chunk;
+        if (!is_announced) {
+            chunk = co_await in.next_chunk();
+        }
         // The last sync precedes the opening. Another node may then record that the restore is complete.
-        if (node_.log != nullptr && (chunk.empty() || node_.ordinary.is_disk_behind())) {
+        if (node_.log != nullptr && (is_announced || node_.ordinary.is_disk_behind())) {
             const result<> synced = co_await node_.log->until_durable();
             synced.throw_if_failed();
         }
@@ -307,9 +312,18 @@ net::task<> restoration::load(shard_id id) {
         if (copy == nullptr) {
             co_return;
         }
-        if (chunk.empty()) {
+        if (is_announced) {
             loaded_[id] = self;
             co_return copy->await_reports();
+        }
+        if (chunk.empty()) {
+            // No batch of this cluster has created the saved dots, so no watermark would ever include them. Any earlier
+            // announcement would let a watermark remove the chunks that follow it.
+            copy->announce_restored(saved.summary.writers);
+            for (const crdt::dot_vector::entry& each : saved.summary.writers) {
+                copy->closer().note_ended(each.replica);
+            }
+            is_announced = true;
         }
         import_chunk(copy->objects(), chunk);
         chunk = std::vector<std::byte>();

@@ -42,9 +42,13 @@ std::vector<std::byte> shard_export::next(shard& copy, net::monotonic_time now) 
         chunk_ = crdt::byte_writer();
         copy.pause_collection(caller_, now);
         summary_.latest = copy.objects().timestamps().last();
-        summary_.incarnation = copy_.incarnation;
+        summary_.writers.advance(copy_, crdt::dot_vector::closed);
         for (const auto& [origin, number] : copy.delta().covered()) {
-            summary_.incarnation = std::max(summary_.incarnation, origin.incarnation);
+            summary_.writers.advance(origin, crdt::dot_vector::closed);
+        }
+        // These also have the writers of an earlier backup from which this cluster stems.
+        for (const auto& [origin, counter] : copy.delta().joined_dots()) {
+            summary_.writers.advance(origin, crdt::dot_vector::closed);
         }
         crdt::byte_writer item = begin_item(backup_item::shard_end);
         summary_.write(item);

@@ -30,7 +30,7 @@ public:
     /// `pause_max` after each item, even if the caller has died or has gone on with another copy.
     shard_export(shard& copy, node_id caller, net::monotonic_time now, net::nanoseconds pause_max);
 
-    /// False if this is another copy, if it has been reloaded, or if the caller has paused for so long that garbage
+    /// False if this is another copy, or if the caller has paused for so long that garbage
     /// collection has resumed. The items so far are then void.
     [[nodiscard]] bool is_valid(const shard& copy, net::monotonic_time now) const noexcept;
 

@@ -9,7 +9,7 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-/// A pass is lost if its copy crashes, reloads or moves. The next one uses another copy.
+/// A pass is lost if its copy crashes or moves. The next one uses another copy.
 constexpr int backup_passes_max = 4;
 /// A slow request is repeated at another replica, which does not have the pass. So one such answer means little.
 constexpr int backup_misses_max = 3;

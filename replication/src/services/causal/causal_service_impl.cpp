@@ -307,9 +307,9 @@ void causal_service_impl::draft_checkpoint() {
         return;
     }
     try {
-        // A reload can drop an operation that no other node has, or replace it by a faulty version that no node can
-        // deliver. Only a checkpoint can then bring its effect to the others, and without it they could never deliver
-        // this node's later operations.
+        // The repair of a corrupt log can drop an operation that no other node has, or replace it by a faulty version
+        // that no node can deliver. Only a checkpoint can then bring its effect to the others, and without it they
+        // could never deliver this node's later operations.
         const bool has_lost_operations = !log().reaches(delivered());
         // A member that was removed for its bugs may have given another node a version of its operation that fails.
         const auto is_of_banned_node = [this](const crdt::version_vector::entry& each) {
@@ -386,13 +386,14 @@ net::task<> causal_service_impl::keep_stabilizing() {
         co_await has_unstable_.wait();
         co_await net::sleep_for(barrier_interval_);
         work();
-        if (find_obstacle() != 0) {
+        if (!can_prove_stability()) {
             continue;
         }
         const crdt::version_vector candidate = delivered();
-        co_await shard_.rounds().pass(barrier_);
+        // A barrier is not enough: the last operations of a member's former process may still be on their way.
+        co_await shard_.closer().pass();
         work();
-        if (find_blocker() == 0) {
+        if (can_prove_stability()) {
             const auto busy = raise_flag(is_busy_);
             PHOENIX_ASSERT(stable_.leq(candidate) && candidate.leq(delivered()), "stability only grows");
             stable_ = candidate;
@@ -405,25 +406,15 @@ net::task<> causal_service_impl::keep_stabilizing() {
     }
 }
 
-node_id causal_service_impl::find_obstacle() const {
-    // Barriers skip an excluded member, but it still publishes.
-    if (const auto& excluded = shard_.progress().members().excluded(); !excluded.empty()) {
-        return excluded.front();
-    }
+bool causal_service_impl::can_prove_stability() const {
     // A node that loads does not know all members. The operations behind a failed merge or delivery may be concurrent
     // with the delivered ones. And a barrier says nothing about operations that the log has lost.
-    const bool is_ready = shard_.is_current() && merging_.reason.empty() && delivering_.reason.empty() &&
-                          log().reaches(delivered());
-    return is_ready ? node_id() : objects_.self().node;
+    return shard_.is_current() && merging_.reason.empty() && delivering_.reason.empty() &&
+           log().reaches(delivered());
 }
 
 node_id causal_service_impl::find_blocker() const {
-    if (const node_id obstacle = find_obstacle(); obstacle != 0 || barrier_ == 0) {
-        return obstacle;
-    }
-    // Passing is not enough: the last operations of a member's former process may still be on their way.
-    const barriers& rounds = shard_.rounds();
-    return rounds.has_passed(barrier_) ? rounds.find_dissenter(barrier_) : rounds.find_blocker(barrier_);
+    return can_prove_stability() ? shard_.closer().find_blocker() : objects_.self().node;
 }
 
 // --- Failures and status.

@@ -94,8 +94,7 @@ private:
 
     // --- Stability.
     [[nodiscard]] net::task<> keep_stabilizing();
-    /// Returns the node because of which no barrier can show stability now; 0 if there is none.
-    [[nodiscard]] node_id find_obstacle() const;
+    [[nodiscard]] bool can_prove_stability() const;
     [[nodiscard]] node_id find_blocker() const;
 
     // --- Failures.
@@ -129,8 +128,6 @@ private:
     crdt::version_vector covered_;
     std::optional<draft> draft_;
 
-    /// The latest request for a barrier.
-    std::uint64_t barrier_ = 0;
     net::event has_unstable_;
     /// Set if the shard was loading when the service last looked.
     net::event awaits_loading_;

@@ -457,7 +457,7 @@ void client_server::limit_keyspaces(net::monotonic_time now, protocol_output& ou
 bool client_server::send_objects(net::monotonic_time now, link_id id, client_link& link,
                                  protocol_output& out) {
     if (link.stream && !could_serve_) {
-        throw_error(errc::reloading, "this member's objects may be outdated: connect to another member");
+        throw_error(errc::unavailable, "this member's objects may be outdated: connect to another member");
     }
     if (!link.subscribed || !could_serve_) {
         return false;

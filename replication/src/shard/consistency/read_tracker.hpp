@@ -33,7 +33,7 @@ class read_tracker {
 public:
     /// The progress of one read.
     struct poll {
-        /// The incarnation that asked. A reload starts another one, and drops the state that the answers refer to.
+        /// The incarnation that asked. Barriers are answered only for that one, so a later incarnation starts over.
         crdt::replica_id self;
         /// The number of the question on each link; 0 once it is answered.
         std::map<link_id, std::uint64_t> probes;

@@ -35,8 +35,7 @@ token_tracker::token_tracker(net::loop& owner, replicator& sync, const std::stri
 causal_token token_tracker::issue() {
     delta_.close_batch(loop_.now());
     // During a state transfer, the objects contain more than the joined batches.
-    batch_vector seen = delta_.covered();
-    seen.merge(dropped_);
+    const batch_vector seen = delta_.covered();
     raise_agreed(seen);
 
     causal_token token;

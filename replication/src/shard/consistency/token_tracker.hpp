@@ -37,9 +37,6 @@ public:
 
     [[nodiscard]] net::task<result<>> reach(causal_token token, net::nanoseconds timeout);
 
-    /// Must be called before the node drops its state, so that later tokens still cover what clients have seen.
-    void remember_state() { dropped_.merge(delta_.covered()); }
-
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 
     [[nodiscard]] std::uint64_t issued() const noexcept { return issued_; }
@@ -56,8 +53,6 @@ private:
     net::loop& loop_;
     replicator& delta_;
     const std::uint64_t cluster_;
-    /// The batches that the node had before it last reloaded.
-    batch_vector dropped_;
     /// One incarnation for each node. All members have reported the same batches of that node's earlier incarnations.
     std::map<std::uint64_t, std::uint64_t> agreed_below_;
     change_signal ticked_;

@@ -66,7 +66,6 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
         }
     }
     batches.advance(mark.origin, mark.number);
-    batches.merge(delta_.rejoin().retired().repetitions());
     const bool is_joined_here = batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;

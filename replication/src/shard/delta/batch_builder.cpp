@@ -4,6 +4,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "shard/progress/ack_writer.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -70,11 +72,13 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
 }
 
 std::uint64_t batch_builder::close(net::monotonic_time now) {
+    closing run;
     if (is_open()) {
+        run.last_dot = context_.objects.close_dots();
+        run.has_states = context_.objects.has_pending_states();
         pacer_->spend(now, context_.objects.pending_changes(), context_.options.batch_interval_min,
                       pacer_ != &own_pacer_ ? shared_pause_intervals_max : 1);
     }
-    closing run;
     run.all = context_.objects.sorted_pending();
     run.must_be_atomic = context_.objects.is_kept_together();
     writer_.clear();
@@ -95,6 +99,7 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
         throw;
     }
     context_.objects.sweep_pending();
+    context_.joined.dots.advance(context_.objects.self(), run.last_dot);
     if (delta_.capacity() > writer_kept_bytes) {
         delta_ = crdt::byte_writer(crdt::large_strings::shared);
     }
@@ -105,6 +110,20 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
         context_.kept_together.advance(context_.objects.self(), last);
     }
     return last;
+}
+
+void batch_builder::announce_restored(net::monotonic_time now, const crdt::dot_vector& dots) {
+    close(now);
+    const std::vector<codec::vector_entry> all = dots_to_wire(dots);
+    const std::size_t room = entries_per_frame(context_.options.filled());
+    for (std::size_t first = 0; first < all.size(); first += room) {
+        const codec::batch_head head = next_head({}, false);
+        std::vector<codec::frame> frames;
+        frames.push_back(
+            writer_.finish(head, std::span(all).subspan(first, std::min(room, all.size() - first))));
+        log(now, head.first, head.last, 0, std::move(frames));
+    }
+    context_.joined.dots.merge(dots);
 }
 
 void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index) {
@@ -130,9 +149,10 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
         const std::size_t bytes = writer_.bytes() + frame_overhead;
         atomic_member added;
         added.entries = std::exchange(writer_, codec::entries_writer(context_.options.filled()));
+        added.is_last = end == run.all.size();
         return add_to_atomic(now, run, std::move(added), bytes);
     }
-    const codec::batch_head head = next_head();
+    const codec::batch_head head = next_head(run, end == run.all.size());
     const std::size_t changes = writer_.size();
     std::vector<codec::frame> frames;
     frames.push_back(writer_.finish(head));
@@ -142,22 +162,18 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
 
 void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index) {
     const std::string_view key = run.all[index]->key();
+    const bool is_last = index + 1 == run.all.size();
     if (run.must_be_atomic) {
         const std::size_t parts =
             delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled()) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
-        return add_to_atomic(now, run, {{}, type, key, delta_.split_off()}, bytes);
+        return add_to_atomic(now, run, {{}, type, key, delta_.split_off(), is_last}, bytes);
     }
-    log_parts(now, type, key, delta_.split_off());
-    settle(run, index + 1);
-}
-
-void batch_builder::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
-                              crdt::byte_rope delta) {
-    const codec::batch_head head = next_head();
+    const codec::batch_head head = next_head(run, is_last);
     std::vector<batch_piece> pieces;
-    add_parts(pieces, head, type, key, std::move(delta));
+    add_parts(pieces, head, type, key, delta_.split_off());
     log_pieces(now, head.first, head.last, 1, std::move(pieces));
+    settle(run, index + 1);
 }
 
 void batch_builder::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
@@ -192,12 +208,13 @@ void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_
 
 void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
     const bool is_atomic = run.must_be_atomic;
-    const std::uint64_t first = next_head().first;
+    const std::uint64_t first = next_head(run, false).first;
     const std::uint64_t last = first + run.atomic.size() - 1;
     std::vector<batch_piece> pieces;
     std::size_t changes = 0;
     for (std::size_t index = 0; index < run.atomic.size(); ++index) {
-        codec::batch_head head = next_head(is_atomic ? index : 0);
+        codec::batch_head head =
+            next_head(run, is_atomic || run.atomic[index].is_last, is_atomic ? index : 0);
         head.group_last = is_atomic ? last : 0;
         if (atomic_member& member = run.atomic[index]; member.entries) {
             changes += member.entries->size();
@@ -222,11 +239,13 @@ void batch_builder::settle(closing& run, std::size_t end) {
     }
 }
 
-codec::batch_head batch_builder::next_head(std::uint64_t batches) const {
+codec::batch_head batch_builder::next_head(const closing& run, bool is_last, std::uint64_t batches) const {
     const crdt::replica_id& self = context_.objects.self();
     const std::uint64_t number = context_.joined.vector.at(self) + 1 + batches;
     const crdt::timestamp& latest = context_.objects.timestamps().last();
-    return {to_wire(self), number, number, {latest.wall_us, latest.logical}, 0};
+    // An earlier batch must not announce the dots: its receiver would take those in the later ones for removed.
+    return {to_wire(self), number, number, {latest.wall_us, latest.logical}, 0, is_last ? run.last_dot : 0,
+            run.has_states};
 }
 
 void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,

@@ -74,6 +74,9 @@ public:
     /// batch has all local changes made until now.
     std::uint64_t close(net::monotonic_time now);
 
+    /// Closes the open batch, and tells all nodes that the batches so far have restored a backup with these dots.
+    void announce_restored(net::monotonic_time now, const crdt::dot_vector& dots);
+
     /// Continues to compute the checksums of large batches. Returns true if there is more to do.
     [[nodiscard]] bool checksum_some() { return !unchecked_.empty() && checksum_first(); }
 
@@ -90,12 +93,17 @@ private:
         std::uint64_t type = 0;
         std::string_view key;
         crdt::byte_rope delta;
+        /// True if no change follows in closing::all.
+        bool is_last = false;
     };
 
     /// The progress of close(). If an exception is thrown, changes that are not in the batch log yet stay pending.
     struct closing {
         std::span<stored_object* const> all;
         std::size_t settled = 0;
+        /// For codec::batch_head.
+        std::uint64_t last_dot = 0;
+        bool has_states = false;
         /// True if the batches must form an atomic batch. They are then collected in `atomic`.
         bool must_be_atomic = false;
         std::vector<atomic_member> atomic;
@@ -114,13 +122,13 @@ private:
     void end_atomic(net::monotonic_time now, closing& run);
     /// Clears the pending changes of the objects before index `end`, since these changes are now in batches.
     void settle(closing& run, std::size_t end);
-    /// Returns the head of the next batch, with its number increased by `batches`.
-    [[nodiscard]] codec::batch_head next_head(std::uint64_t batches = 0) const;
+    /// Returns the head of the next batch, with its number increased by `batches`. `is_last` is true if a node that has
+    /// joined this batch has all changes of the run.
+    [[nodiscard]] codec::batch_head next_head(const closing& run, bool is_last,
+                                              std::uint64_t batches = 0) const;
     /// Appends the frames of a batch that consists of one delta, or the delta itself if it is large.
     void add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
                    std::string_view key, crdt::byte_rope delta) const;
-    /// Appends a batch with a single change that needs several frames. The batch belongs to no atomic batch.
-    void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
     void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
                     std::vector<batch_piece> pieces);
     [[nodiscard]] bool checksum_first();

@@ -62,8 +62,13 @@ codec::batch_head head_of(const codec::frame& first, const codec::limits& limits
 template <class Delta>
 void batch_joiner::join_entry(std::uint64_t type, std::string_view key, const Delta& delta) {
     try {
-        if (const auto index = objects_.join(type, key, delta)) {
+        const join_marks marks = marks_ != nullptr ? marks_->for_batch(type, key, has_states_) : join_marks();
+        if (const auto index =
+                marks.empty() ? objects_.join(type, key, delta) : objects_.join(type, key, delta, marks)) {
             changed_.push_back(*index);
+            if (marks_ != nullptr) [[unlikely]] {
+                marks_->note_batch(*index);
+            }
         }
     } catch (const std::system_error& e) {
         dropped_ = describe_invalid(objects_.types(), type, key, e);
@@ -79,6 +84,9 @@ void batch_joiner::join(const codec::batch_view& batch) {
     for (const codec::entry& each : batch.entries()) {
         ahead.advance();
         join_entry(each.type, key_text(each.key), each.delta);
+    }
+    if (!batch.restored().empty()) [[unlikely]] {
+        restored_ = dots_from_wire(batch.restored());
     }
 }
 

@@ -16,6 +16,7 @@
 #include "shard/delta/batch_log.hpp"
 #include "shard/delta/large_batch.hpp"
 #include "shard/delta/part_assembly.hpp"
+#include "shard/delta/watermarks.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -75,6 +76,12 @@ public:
                  type_test was_unchecked) noexcept
         : objects_(objects), limits_(limits), buffers_(buffers), was_unchecked_(std::move(was_unchecked)) {}
 
+    /// Keeps the batch from creating dots that the node has forgotten. `marks` must outlive the joiner.
+    void apply(watermarks& marks, const codec::batch_head& head) noexcept {
+        marks_ = marks.affects_batch(head.has_states) ? &marks : nullptr;
+        has_states_ = head.has_states;
+    }
+
     void join(const codec::batch_view& batch);
     /// Joins a `batch` or a `batch_part`. An object that spans several frames is joined after its last part.
     void join(const codec::frame& frame);
@@ -83,6 +90,9 @@ public:
     void join(const logged_batch& batch);
 
     [[nodiscard]] const std::vector<std::size_t>& changed() const noexcept { return changed_; }
+
+    /// See codec::batch_view::restored().
+    [[nodiscard]] const crdt::dot_vector& restored() const noexcept { return restored_; }
 
     /// Describes the last entry that was dropped; empty if none. A batch with such an entry must not be passed on.
     [[nodiscard]] const std::string& dropped() const noexcept { return dropped_; }
@@ -95,6 +105,10 @@ private:
     const codec::limits& limits_;
     crdt::buffer_allocator& buffers_;
     type_test was_unchecked_;
+    /// Null if no watermark can affect the batch.
+    watermarks* marks_ = nullptr;
+    bool has_states_ = false;
+    crdt::dot_vector restored_;
     std::optional<part_assembly> parts_;
     std::vector<std::size_t> changed_;
     std::string dropped_;

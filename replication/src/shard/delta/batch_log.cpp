@@ -37,37 +37,19 @@ void batch_log::set_limits(std::size_t bytes_max, std::size_t batches_max) {
 
 void batch_log::enforce_limits() {
     while (arrivals_.size() > 1 && (bytes_ > bytes_max_ || arrivals_.size() > batches_max_)) {
-        const crdt::replica_id oldest = arrivals_.front();
-        logged_batch evicted = evict_oldest();
-        if (overflow_) {
-            overflow_(oldest, std::move(evicted));
-        }
+        evict_oldest();
     }
-    check();
-}
-
-void batch_log::erase_prefixes(
-    const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded) {
-    for (auto& [origin, log] : by_origin_) {
-        std::size_t erased = 0;
-        for (; !log.empty() && is_unneeded(origin, log.front().last); log.pop_front(), ++erased) {
-            bytes_ -= log.front().bytes;
-        }
-        if (erased > 0) {
-            std::erase_if(arrivals_, [&erased, wanted = origin](const crdt::replica_id& each) {
-                const bool is_erased = each == wanted && erased > 0;
-                erased -= is_erased ? 1 : 0;
-                return is_erased;
-            });
-        }
-    }
-    std::erase_if(by_origin_, [](const auto& each) { return each.second.empty(); });
     check();
 }
 
 void batch_log::erase_retired(const batch_vector& has) {
-    erase_prefixes([&](const crdt::replica_id& origin, std::uint64_t) { return has.is_retired(origin); });
+    for (const auto& [origin, log] : by_origin_) {
+        bytes_ -= has.is_retired(origin) ? log.back().offset + log.back().bytes - log.front().offset : 0;
+    }
+    std::erase_if(by_origin_, [&](const auto& each) { return has.is_retired(each.first); });
+    std::erase_if(arrivals_, [&](const crdt::replica_id& each) { return has.is_retired(each); });
     std::erase_if(samples_, [&](const evicted_sample& each) { return has.is_retired(each.origin); });
+    check();
 }
 
 const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_t number) const {
@@ -139,19 +121,17 @@ void batch_log::thin_samples() {
     }
 }
 
-logged_batch batch_log::evict_oldest() {
+void batch_log::evict_oldest() {
     const auto log = by_origin_.find(arrivals_.front());
     logged_batch& oldest = log->second.front();
     remember({log->first, oldest.last, oldest.arrived, oldest.first, oldest.changes});
     bytes_ -= oldest.bytes;
-    logged_batch evicted = std::move(oldest);
     log->second.pop_front();
     if (log->second.empty()) {
         by_origin_.erase(log);
     }
     arrivals_.pop_front();
     ++evicted_;
-    return evicted;
 }
 
 void batch_log::check() const noexcept {

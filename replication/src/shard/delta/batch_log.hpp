@@ -48,11 +48,6 @@ public:
     batch_log(std::size_t bytes_max, std::size_t batches_max, std::size_t samples = samples_max) noexcept
         : bytes_max_(bytes_max), batches_max_(batches_max), samples_kept_(samples) {}
 
-    /// Sets a function that receives each batch that is evicted because the log exceeds a limit. It must not throw.
-    void on_overflow(std::function<void(const crdt::replica_id&, logged_batch)> callback) noexcept {
-        overflow_ = std::move(callback);
-    }
-
     /// Evicts batches until the log is within the new limits.
     void set_limits(std::size_t bytes_max, std::size_t batches_max);
 
@@ -95,23 +90,12 @@ public:
         }
     }
 
-    /// Erases the oldest batches of each origin, as long as `is_unneeded(origin, last number)` returns true. Unlike
-    /// trim(), this takes linear time if anything is erased.
-    void erase_prefixes(const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded);
-
     /// Erases all traces of the origins that `has` has retired.
     void erase_retired(const batch_vector& has);
 
     /// The batches of each origin that has any, in ascending order.
     [[nodiscard]] const std::map<crdt::replica_id, std::deque<logged_batch>>& by_origin() const noexcept {
         return by_origin_;
-    }
-
-    void clear() noexcept {
-        by_origin_.clear();
-        arrivals_.clear();
-        samples_.clear();
-        bytes_ = 0;
     }
 
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
@@ -136,13 +120,12 @@ private:
     /// Drops every second sample of each origin, and keeps the latest.
     void thin_samples();
     void enforce_limits();
-    logged_batch evict_oldest();
+    void evict_oldest();
     void check() const noexcept;
 
     std::map<crdt::replica_id, std::deque<logged_batch>> by_origin_;
     std::deque<crdt::replica_id> arrivals_;
     std::deque<evicted_sample> samples_;
-    std::function<void(const crdt::replica_id&, logged_batch)> overflow_;
     std::size_t bytes_max_;
     std::size_t batches_max_;
     std::size_t samples_kept_;

@@ -38,6 +38,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
     batch_joiner joiner(context_.objects, context_.options.frames, context_.buffers, [&](std::uint64_t type) {
         return origin != from_.peer && context_.members.lacks_type(from_.peer.node, type);
     });
+    joiner.apply(context_.marks, head);
     const auto describe = [&](const std::string& fault) {
         return fmt::format("node {} sent batch {} of node {} with an invalid entry: {}",
                            to_string(from_.peer), head.first, to_string(origin), fault);
@@ -54,12 +55,18 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
         context_.joined.rare->batch_partly_joined(now, from_.peer, {origin, head.last}, joiner.changed());
         throw;
     }
+    if (joiner.restored().at(context_.objects.self()) != 0) [[unlikely]] {
+        throw_error(errc::protocol_violation,
+                    describe("expected the dots of a backup, found those of this process"));
+    }
+    restored_ = joiner.restored();
     if (joiner.dropped().empty()) [[likely]] {
         return joiner.changed().size();
     }
     context_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
                      {{"peer", from_.peer.node}});
     context_.joined.skip_log(origin, head.last);
+    context_.joined.add_dots(origin, head.last_dot, restored_);
     // As after a transfer, the disk needs a snapshot.
     ++context_.counters.transfers_joined;
     context_.acks.schedule(now);
@@ -124,6 +131,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     unreported_bytes_ +=
         context_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
                                         std::move(large), changes, is_stamp_refused});
+    context_.joined.add_dots(origin, head.last_dot, restored_);
     ++context_.counters.batches_joined;
     context_.acks.schedule_report(now);
     if (unreported_bytes_ >= unreported_bytes_max(context_.options)) {
@@ -258,7 +266,8 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     }
     const incoming_atomic& atomic = *atomic_;
     if (head.origin != atomic.head.origin || head.group_last != atomic.head.last ||
-        head.first != atomic.next || head.last > atomic.head.last) {
+        head.first != atomic.next || head.last > atomic.head.last ||
+        head.has_states != atomic.head.has_states) {
         throw_error(
             errc::protocol_violation,
             fmt::format(

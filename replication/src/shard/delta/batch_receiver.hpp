@@ -98,6 +98,8 @@ private:
     peer_link& from_;
     std::optional<incoming_batch> parts_;
     std::optional<incoming_atomic> atomic_;
+    /// The result of batch_joiner::restored() in the last join().
+    crdt::dot_vector restored_;
     /// Number of frames received for multi-part batches and for atomic batches, and how many of them were acknowledged.
     std::uint64_t frames_received_ = 0;
     std::uint64_t frames_acknowledged_ = 0;

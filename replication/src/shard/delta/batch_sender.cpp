@@ -67,14 +67,13 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         offer(self);
         last_own_ = own;
     }
-    if (is_checked_ && !to_.lacks_watermark && !to_.has_further_watermark) {
+    if (is_checked_) {
         return net::no_deadline;
     }
     // Reset first, so that the next call does not return early if this call throws.
     is_checked_ = false;
     net::monotonic_time due = net::no_deadline;
-    // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
-    needs_transfer_ = to_.lacks_watermark;
+    needs_transfer_ = false;
     has_skipped_ = false;
     // The first pass serves the origins that sort after `served_last`, and the second pass serves the other origins.
     // This way, a busy origin does not monopolize the window.
@@ -82,7 +81,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     bool has_room = true;
     for (const bool is_later : {true, false}) {
         for (const crdt::replica_id& origin : unsent_) {
-            if (has_room && !to_.lacks_watermark && (served_last < origin) == is_later) {
+            if (has_room && (served_last < origin) == is_later) {
                 has_room = send_batches_of(now, origin);
             }
         }
@@ -98,7 +97,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
         return context_.joined.vector.at(origin) <= last_supplied(origin);
     });
-    is_checked_ = due == net::no_deadline && !to_.lacks_watermark;
+    is_checked_ = due == net::no_deadline;
     check();
     return due;
 }
@@ -107,11 +106,9 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
     const std::uint64_t last = context_.joined.vector.at(origin);
     std::uint64_t next = last_supplied(origin) + 1;
     while (next <= last) {
-        const logged_batch* batch = context_.joined.log.find(origin, next);
-        if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
-            batch = context_.joined.rare->find_evicted(origin, next);
-        }
-        if (batch == nullptr || last >= batch_vector::summary_min) {
+        const logged_batch* const batch = context_.joined.log.find(origin, next);
+        if (batch == nullptr || last >= batch_vector::summary_min ||
+            context_.members.closings().withholds(to_.peer, origin, next)) {
             needs_transfer_ = true;
             return true;
         }

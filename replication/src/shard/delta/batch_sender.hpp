@@ -77,9 +77,8 @@ public:
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { is_checked_ = false; }
 
-    /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is covered by a watermark
-    /// (shard/rejoin/watermarks.hpp), is an atomic batch that has grown too large, or uses a version of a type that
-    /// the peer cannot read.
+    /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is an atomic batch that has
+    /// grown too large, or uses a version of a type that the peer cannot read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return needs_transfer_ || has_skipped_; }
 
     /// Like is_peer_behind(), but skipped batches do not count, since they can still be sent.

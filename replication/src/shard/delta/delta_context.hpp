@@ -9,6 +9,7 @@
 #include "base/part_options.hpp"
 #include "shard/delta/corruption_check.hpp"
 #include "shard/delta/joined_batches.hpp"
+#include "shard/delta/watermarks.hpp"
 #include "shard/progress/ack_exchange.hpp"
 
 #include <map>
@@ -34,6 +35,7 @@ struct delta_context {
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
     /// For each origin, the last batch that may hold a block: changes that must become visible together.
     batch_vector kept_together = {};
+    watermarks marks{objects, acks};
 };
 
 } // namespace phoenix::replication

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
 
 #include "shard/delta/batch_log.hpp"
 #include "shard/progress/tracked_vector.hpp"
@@ -23,23 +24,16 @@ public:
     virtual void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept = 0;
 };
 
-/// The only calls from the path of a batch to shard/rejoin/rejoiner.hpp. The steady state makes none.
+/// The only call from the path of a batch to shard/rejoin/rejoiner.hpp. The steady state never makes it.
 class rare_cases {
 public:
     virtual ~rare_cases() = default;
-
-    /// Records that the objects have data of an origin that may be new.
-    virtual void origin_added(const crdt::replica_id& origin) = 0;
 
     /// Records that joining a batch has failed after these objects had changed. Other nodes must get the changes even
     /// if the batch never arrives intact.
     virtual void batch_partly_joined(net::monotonic_time now, const crdt::replica_id& sender,
                                      const batch_vector::entry& batch,
                                      const std::vector<std::size_t>& changed) = 0;
-
-    /// Returns an evicted batch that was kept for a handover, or null.
-    [[nodiscard]] virtual const logged_batch* find_evicted(const crdt::replica_id& origin,
-                                                           std::uint64_t number) const = 0;
 };
 
 struct joined_batches {
@@ -57,9 +51,6 @@ struct joined_batches {
             batch.bytes += each.bytes().size();
         }
         batch.bytes += batch.large != nullptr ? batch.large->bytes() : 0;
-        if (joined == 0) {
-            rare->origin_added(origin);
-        }
         // The vector advances first. If logging then throws, the batch is only missing from the log, which may cost a
         // state transfer. In the reverse order, two batches could get the same number, and data would be lost.
         vector.advance(origin, batch.last);
@@ -72,12 +63,19 @@ struct joined_batches {
     }
 
     /// Counts a batch as joined without keeping it. Peers that lack it get a state transfer.
-    void skip_log(const crdt::replica_id& origin, std::uint64_t last) {
-        rare->origin_added(origin);
-        vector.advance(origin, last);
+    void skip_log(const crdt::replica_id& origin, std::uint64_t last) { vector.advance(origin, last); }
+
+    /// Must be called once a batch counts as joined, with its fields of the same names.
+    void add_dots(const crdt::replica_id& origin, std::uint64_t last_dot, const crdt::dot_vector& restored) {
+        dots.advance(origin, last_dot);
+        if (!restored.empty()) [[unlikely]] {
+            dots.merge(restored);
+        }
     }
 
     tracked_vector vector;
+    /// The *joined dots*. The objects have seen each of them, unless it was removed. They rise only after `vector`.
+    crdt::dot_vector dots;
     batch_log log;
     batch_observer* observer = nullptr;
     /// Set before the first batch.

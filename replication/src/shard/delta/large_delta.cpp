@@ -44,9 +44,16 @@ codec::frame large_delta::encode(std::size_t offset, std::span<const std::byte> 
 }
 
 std::uint32_t large_delta::head_checksum() const noexcept {
-    const std::array<std::uint64_t, 8> fields{
-        head_.origin.node,    head_.origin.incarnation, head_.first,      head_.last,
-        head_.latest.wall_us, head_.latest.logical,     head_.group_last, type_};
+    const std::array<std::uint64_t, 10> fields{head_.origin.node,
+                                               head_.origin.incarnation,
+                                               head_.first,
+                                               head_.last,
+                                               head_.latest.wall_us,
+                                               head_.latest.logical,
+                                               head_.group_last,
+                                               head_.last_dot,
+                                               head_.has_states ? 1U : 0U,
+                                               type_};
     return codec::crc32c(key_bytes_of(key_), codec::crc32c(std::as_bytes(std::span(fields))));
 }
 

@@ -224,10 +224,9 @@ peer_link* source_selector::find_rival(const entry& origin) {
     // Peers that have failed take turns, so that the one which can deliver is found in the end.
     const auto rank = [&](const peer_link& link) {
         if (has_failed(origin.second, link)) {
-            return std::tuple(false, link.id > source.id, std::uint64_t{0}, false);
+            return std::tuple(false, std::uint64_t{0}, link.id > source.id);
         }
-        return std::tuple(true, !link.has_further_watermark && !link.lacks_watermark,
-                          link.has.at(origin.first), link.peer == origin.first);
+        return std::tuple(true, link.has.at(origin.first), link.peer == origin.first);
     };
     const std::uint64_t joined = context_.joined.vector.at(origin.first);
     const peer_link* best = nullptr;

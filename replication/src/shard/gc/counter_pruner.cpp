@@ -1,54 +1,51 @@
 #include "shard/gc/counter_pruner.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <algorithm>
+#include <cstddef>
+#include <utility>
 
 namespace phoenix::replication {
 
 namespace {
 
 constexpr std::size_t steps_per_fold = 4;
-/// The number of objects whose folds share one barrier.
-constexpr std::size_t folds_per_barrier = 8192;
+
+/// False if the object has nothing to fold. It is not unpacked for that.
+[[nodiscard]] bool may_need_fold(const stored_object& object) {
+    const plain_codec* const plain = object.type().plain();
+    stored_object::state_buffer room;
+    return object.type().is_foldable() &&
+           (!object.is_packed() || plain == nullptr || !plain->is_plain(object.encoded_state(room)));
+}
 
 } // namespace
 
 net::task<> counter_pruner::run() {
-    // Data can still arrive after the loading phase, so look again after each transfer, until a fold was prepared.
+    crdt::dot_vector folded;
+    std::uint64_t searched = 0;
+    const auto has_new_origins = [this, &folded] {
+        return closings_.completed().ended != folded;
+    };
+    const auto has_work = [&] {
+        return may_fold() && (objects_.changes() != searched || has_new_origins());
+    };
     for (;;) {
-        if (progress_.incarnation != objects_.self() || !progress_.has_prepared_any) {
-            progress_ = progress();
-            progress_.incarnation = objects_.self();
-        }
+        co_await procedure_.until(has_work);
+        std::uint64_t until = objects_.changes();
+        // Each reset of a closed share leaves a floor. But most garbage is something else, and is gone after this wait.
+        const net::monotonic_time settled =
+            net::later(net::later(procedure_.now(), options_.interval), options_.interval);
+        co_await procedure_.until(has_new_origins, settled);
         co_await procedure_.until(may_fold_);
-        const std::uint64_t transfers = delta_.counters().transfers_joined;
-        if (is_needed()) {
-            co_await fold_all();
+        if (has_new_origins()) {
+            folded = closings_.completed().ended;
+            searched = 0;
+            until = objects_.changes();
         }
-        progress_.is_done = true;
-        if (progress_.has_prepared_any) {
-            co_return;
-        }
-        const auto has_joined_transfer = [this, transfers] {
-            return delta_.counters().transfers_joined != transfers;
-        };
-        co_await procedure_.until(has_joined_transfer);
-    }
-}
-
-net::task<> counter_pruner::fold_all() {
-    const scope_exit at_end([this] { request_ = 0; });
-    co_await prepare_folds();
-    while (!progress_.prepared.empty()) {
-        const std::uint64_t arrivals = members_.arrivals();
-        // After this, all members agree on the counts in the former shares. Every later reset of a counter covers the
-        // prepared share, and this node has all earlier resets.
-        co_await barriers_.pass(request_);
-        co_await procedure_.until(may_fold_);
-        co_await complete_folds(arrivals);
-        co_await prepare_folds();
+        co_await fold_objects(searched, until);
+        searched = until;
     }
 }
 
@@ -58,69 +55,27 @@ bool counter_pruner::may_fold() const {
         return !type->is_foldable() ||
                (objects_.can_change(*type, {}) && objects_.is_current_everywhere(*type));
     };
-    // An absent node could return with a reset that does not cover the folded shares. A transfer that is under way may
-    // bring counts that other members lack.
-    return skipped_ == 0 && delta_.is_covered() && std::ranges::all_of(objects_.types().all(), accepts_folds);
+    return closings_.is_latest_closer() && !closings_.completed().ended.empty() && delta_.is_covered() &&
+           !delta_.has_skipped_changes() && std::ranges::all_of(objects_.types().all(), accepts_folds);
 }
 
-bool counter_pruner::is_needed() const {
-    const crdt::replica_id& self = objects_.self();
-    const auto is_former = [&](const auto& each) {
-        return each.replica.node == self.node && each.replica < self;
-    };
-    return std::ranges::any_of(objects_.types().all(), &object_type::is_foldable) &&
-           std::ranges::any_of(delta_.joined(), is_former);
-}
-
-net::task<> counter_pruner::prepare_folds() {
-    progress_.prepared.insert(progress_.prepared.end(), progress_.continued.begin(),
-                              progress_.continued.end());
-    progress_.continued.clear();
-    while (progress_.prepared.size() < folds_per_barrier) {
-        progress_.next = objects_.table().find_present(progress_.next);
-        if (progress_.next == no_index) {
-            break;
+net::task<> counter_pruner::fold_objects(std::uint64_t since, std::uint64_t until) {
+    std::size_t last_folded = no_index;
+    for (std::size_t index = 0; (index = objects_.table().find_changed(index, since)) != no_index;) {
+        PHOENIX_ASSERT(closings_.is_latest_closer(), "no other process folds", index);
+        const stored_object& object = objects_.at(index);
+        const bool is_due =
+            since == 0 || index == last_folded || (object.changed() <= until && object.has_garbage());
+        // A large object takes several folds.
+        if (is_due && may_need_fold(object) && objects_.fold(index, closings_.completed().ended)) {
+            folded_ += std::exchange(last_folded, index) != index ? 1 : 0;
+        } else {
+            ++index;
         }
-        if (objects_.fold(progress_.next, fold_step::prepare)) {
-            progress_.has_prepared_any = true;
-            progress_.prepared.push_back(progress_.next);
-        }
-        ++progress_.next;
-        if (procedure_.spend(steps_per_fold)) {
+        if (procedure_.spend(is_due ? steps_per_fold : 1)) {
             co_await procedure_.yield(may_fold_);
         }
     }
-}
-
-net::task<> counter_pruner::complete_folds(std::uint64_t arrivals) {
-    std::vector<std::size_t>& prepared = progress_.prepared;
-    // A node that has arrived since the request may have missed the barrier, so the remaining folds need another one.
-    for (; !prepared.empty() && members_.arrivals() == arrivals; prepared.pop_back()) {
-        PHOENIX_ASSERT(barriers_.has_passed(request_), "all members have the prepared fold", request_);
-        PHOENIX_ASSERT(may_fold(), "no unknown count or reset can arrive", skipped_);
-        // The object may have been forgotten. If another object has taken its index, fold() finds nothing prepared.
-        const std::size_t index = prepared.back();
-        if (objects_.table().find_at(index) != nullptr && objects_.fold(index, fold_step::complete)) {
-            if (objects_.fold(index, fold_step::prepare)) {
-                progress_.continued.push_back(index);
-            } else {
-                ++folded_;
-            }
-        }
-        if (procedure_.spend(steps_per_fold)) {
-            co_await procedure_.yield(may_fold_);
-        }
-    }
-    if (prepared.empty()) {
-        barriers_.announce_fold();
-    }
-}
-
-void counter_pruner::describe(gc_status& status) const {
-    status.folded_objects = folded_;
-    const bool is_done = progress_.is_done && progress_.incarnation == objects_.self();
-    status.fold_blocked_by =
-        !is_done && skipped_ != 0 && is_needed() ? skipped_ : barriers_.find_blocker(request_);
 }
 
 } // namespace phoenix::replication

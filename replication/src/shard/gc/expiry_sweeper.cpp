@@ -40,6 +40,22 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
     }
 }
 
+std::uint64_t expiry_sweeper::due_time() const {
+    // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
+    const std::uint64_t stable = acks_.stable_time();
+    if (!census_.is_pressed()) {
+        return stable;
+    }
+    // Members that are linked and answer in time are worth the wait.
+    const std::uint64_t early = acks_.overlap_time();
+    const auto patience = static_cast<std::uint64_t>(options_.interval / std::chrono::microseconds(1));
+    return acks_.can_ask_for_times() && early < stable + patience ? stable : std::max(stable, early);
+}
+
+bool expiry_sweeper::hurry(net::monotonic_time now) {
+    return acks_.hurry_times(now, census_.hurried_pause(), census_.is_pressed());
+}
+
 net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     if (waiting_.size() == 0) {
         return net::no_deadline;
@@ -53,8 +69,8 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     if (!is_short && !barriers_.is_first_member()) {
         return may_sleep ? net::no_deadline : next_.usual;
     }
-    // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
-    const std::uint64_t settled = acks_.stable_time();
+    const std::uint64_t stable = acks_.stable_time();
+    const std::uint64_t settled = due_time();
     for (std::size_t left = expired_per_turn; left > 0; --left) {
         const std::optional<std::size_t> index = waiting_.pop(settled);
         if (!index) {
@@ -68,6 +84,7 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
         if (object->deadline() > settled) {
             note(*object);
         } else if (objects_.can_change(object->type(), object->key())) {
+            expired_early_ += object->deadline() > stable ? 1 : 0;
             objects_.remove(*index);
             ++expired_;
         } else {
@@ -84,11 +101,11 @@ net::monotonic_time expiry_sweeper::await_deadline(net::monotonic_time now, bool
     }
     const std::uint64_t time = objects_.wall_time();
     if (waiting_.earliest() < time) {
-        const bool is_hurried = is_short && acks_.hurry_times(now, census_.hurried_pause());
-        if (!is_hurried) {
+        if (!is_short || !hurry(now)) {
             acks_.request_times(now);
         }
-        return std::min(next_.due(is_hurried), acks_.next_due());
+        // A write to another shard can press the memory at any moment, and causes no tick here.
+        return std::min(next_.due(is_short), acks_.next_due());
     }
     // The cluster time may be corrected meanwhile.
     constexpr std::uint64_t rest_max_us = 60'000'000;

@@ -2,7 +2,10 @@
 //
 // Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
 // deadline have reached every member, since one of these changes may have extended the deadline. The first member
-// does that for all. A node that is short of memory does not wait for it, nor for the periodic acks. Not thread-safe.
+// does that for all. A node that is short of memory does not wait for it, nor for the periodic acks.
+//
+// An absent member would make the others refuse all writes in the end. So a node whose memory is pressed removes objects
+// *early*: once it has all renewals that a majority had at the deadline. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -28,7 +31,15 @@ public:
     /// Removes some objects. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
+    /// Returns the cluster time up to which expired objects may be removed now.
+    [[nodiscard]] std::uint64_t due_time() const;
+
+    /// Makes due_time() advance soon. Returns false if that is impossible.
+    [[nodiscard]] bool hurry(net::monotonic_time now);
+
     [[nodiscard]] std::uint64_t expired() const noexcept { return expired_; }
+
+    [[nodiscard]] std::uint64_t expired_early() const noexcept { return expired_early_; }
 
 private:
     void changed_locally(const stored_object& object) noexcept override { note(object); }
@@ -49,6 +60,7 @@ private:
     deadline_index waiting_;
     cleanup_time next_;
     std::uint64_t expired_ = 0;
+    std::uint64_t expired_early_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -1,6 +1,7 @@
 #include "shard/gc/garbage_collector.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "base/options_check.hpp"
 #include "shard/gc/despite_full_disk.hpp"
@@ -24,21 +25,34 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
                     failure_ = std::move(failure);
                 }},
       census_(given.loop, objects_, delta_, options_, given.memory_max, given.objects_share),
-      collector_(collecting_, objects_, delta_, members_, barriers_, census_, options_, given.is_copying),
-      pruner_(folding_, objects_, delta_, members_, barriers_),
-      rights_(taking_over_, objects_, delta_, members_, barriers_, options_),
-      incarnations_(retiring_, objects_, delta_, members_, barriers_, options_),
-      expiry_(objects_, acks_, barriers_, census_, options_),
-      absences_(objects_, acks_, given.members, barriers_, census_, options_) {
+      closings_(delta_, barriers_, options_, given.ticked),
+      forgetter_(forgetting_, objects_, delta_, barriers_, nullptr, census_, options_, given.is_copying),
+      collector_(collecting_, objects_, delta_, barriers_, &closings_, census_, options_, given.is_copying),
+      pruner_(folding_, objects_, delta_, closings_, options_),
+      rights_(taking_over_, objects_, delta_, barriers_, closings_, options_),
+      incarnations_(retiring_, objects_, delta_, closings_, options_),
+      expiry_(objects_, acks_, barriers_, census_, options_) {
     options_.validate();
+    objects_.set_joined_dots(delta_.joined_dots());
+    census_.set_obstacle([this] {
+        const std::vector<node_id> nodes = absent();
+        return nodes.empty()
+                   ? ""
+                   : fmt::format("Expired and removed data may be waiting for the absent {}: bring the "
+                                 "absent members back, or remove them",
+                                 describe_nodes(nodes));
+    });
 }
 
 void garbage_collector::start(net::scope& children) {
     if (std::ranges::any_of(objects_.types().all(), &object_type::keeps_rights)) {
         children.spawn(taking_over_.run([this] { return rights_.run(); }));
     }
-    if (options_.is_enabled) {
+    if (options_.is_enabled && std::ranges::any_of(objects_.types().all(), &object_type::needs_closings)) {
         children.spawn(collecting_.run([this] { return collector_.run(); }));
+    }
+    if (options_.is_enabled) {
+        children.spawn(forgetting_.run([this] { return forgetter_.run(); }));
         children.spawn(folding_.run([this] { return pruner_.run(); }));
         children.spawn(retiring_.run([this] { return incarnations_.run(); }));
     }
@@ -48,51 +62,114 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = census_.serve(now);
     if (is_open()) {
         next_tick_ = std::min(next_tick_, despite_full_disk(objects_, [&] { return expiry_.serve(now); }));
-        if (options_.is_enabled) {
-            next_tick_ = std::min(next_tick_, absences_.serve(now, out));
+        if (members_.is_cluster()) {
+            if (check_due_ <= now) [[unlikely]] {
+                check_absences(now, out);
+            }
+            next_tick_ = std::min(next_tick_, check_due_);
         }
+    }
+    if (objects_.late_renewals() != reported_renewals_) [[unlikely]] {
+        report_late_renewals(now, out);
     }
     if (std::exchange(arrivals_, members_.arrivals()) != members_.arrivals()) [[unlikely]] {
         taking_over_.restart();
     }
-    if (excluded_ != members_.excluded()) [[unlikely]] {
-        announce_exclusions(out);
+    if (std::exchange(closing_seen_, closings_.completed().id) != closings_.completed().id &&
+        std::exchange(ended_seen_, closings_.completed().ended) != closings_.completed().ended) [[unlikely]] {
+        // Folds follow at once, and leave tombstones in many objects.
+        forgetter_.plan_search(net::later(now, options_.interval));
     }
     if (draft_ || barriers_.needs_seal()) {
-        answer(now, out);
+        answer(now);
     }
     if (failure_) [[unlikely]] {
         std::rethrow_exception(std::exchange(failure_, nullptr));
     }
 }
 
-void garbage_collector::announce_exclusions(protocol_output& out) {
-    const std::vector<node_id> before = std::exchange(excluded_, members_.excluded());
-    for (const node_id node : excluded_) {
-        if (!std::ranges::binary_search(before, node)) {
-            out.log(members_.is_cluster() ? net::log_level::warning : net::log_level::info, "member_excluded",
-                    fmt::format("a majority goes on without node {}, whose absence has pinned too much "
-                                "memory. On its return, it hands over its changes and loads again; renewals "
-                                "of deadlines that only it has seen may come too late",
-                                node),
-                    {{"peer", node}});
-        }
+void garbage_collector::report_late_renewals(net::monotonic_time now, protocol_output& out) {
+    if (now < renewals_due_) {
+        next_tick_ = std::min(next_tick_, renewals_due_);
+        return;
     }
-    for (const node_id node : before) {
-        if (members_.is_awaited(node)) {
-            out.log(net::log_level::info, "member_included",
-                    fmt::format("expiry and garbage collection wait for node {} again", node),
-                    {{"peer", node}});
-        }
-    }
-    // The answers bring the peers' new settled times, so that expired objects are removed at once.
-    for (const auto& [id, link] : acks_.links()) {
-        static_cast<void>(acks_.ask(id));
-    }
-    request_tick();
+    const std::uint64_t count =
+        objects_.late_renewals() - std::exchange(reported_renewals_, objects_.late_renewals());
+    out.log(net::log_level::warning, "late_renewal",
+            fmt::format(
+                "deadlines were renewed for objects that had already expired here, or had been removed ({} "
+                "since the last warning): these keep only their later writes. To avoid that, wait for a "
+                "majority after a renewal",
+                count));
+    renewals_due_ = net::later(now, std::chrono::minutes(1));
 }
 
-void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
+std::vector<node_id> garbage_collector::absent() const {
+    std::vector<node_id> nodes = acks_.other_members();
+    std::erase_if(nodes,
+                  [this](node_id node) { return acks_.neighbours().is_reachable(host_.loop.now(), node); });
+    return nodes;
+}
+
+void garbage_collector::check_absences(net::monotonic_time now, protocol_output& out) {
+    check_unknown_nodes(out);
+    const std::vector<node_id> nodes = absent();
+    census_.count_expired(!nodes.empty() || named_nodes_);
+    // The pressure may come and go between two checks. The sweepers of placed shards are not counted here.
+    const bool has_expired =
+        std::exchange(expired_early_, expiry_.expired_early()) != expiry_.expired_early();
+    const bool is_early =
+        !nodes.empty() && (has_expired || (census_.is_pressed() && census_.expired_bytes() > 0 &&
+                                           expiry_.due_time() > acks_.stable_time()));
+    if (is_early && !has_warned_of_expiry_) {
+        out.log(
+            net::log_level::warning, "early_expiry",
+            fmt::format("memory is nearly full, so expiry goes on without {}: renewals that no majority has "
+                        "seen may come too late",
+                        describe_nodes(nodes)),
+            {{"peer", nodes.front()}});
+    }
+    has_warned_of_expiry_ = !nodes.empty() && (has_warned_of_expiry_ || is_early);
+    const bool are_all_linked = std::ranges::all_of(
+        acks_.other_members(), [this](node_id node) { return acks_.neighbours().is_linked(node); });
+    check_due_ = are_all_linked && !named_nodes_ ? net::no_deadline : net::later(now, options_.interval);
+}
+
+void garbage_collector::await_unknown_nodes(std::function<std::size_t()> named_nodes) {
+    named_nodes_ = std::move(named_nodes);
+    acks_.set_unknown_members(count_unknown_nodes());
+    check_due_ = {};
+}
+
+std::size_t garbage_collector::count_unknown_nodes() const {
+    const std::size_t known = members_.rows().size() - members_.rows().count(members_.self());
+    return members_.configured().empty() ? std::max(named_nodes_(), known) - known : 0;
+}
+
+void garbage_collector::check_unknown_nodes(protocol_output& out) {
+    if (!named_nodes_) {
+        return;
+    }
+    std::uint64_t unknown = count_unknown_nodes();
+    // Unlike a member, such a node may not exist at all. A provisional time may make live objects look expired.
+    if (unknown > 0 && !objects_.is_time_provisional() &&
+        (census_.is_above_bound(census_.expired_bytes()) ||
+         (census_.is_pressed() && census_.expired_bytes() > 0))) {
+        out.log(net::log_level::warning, "unknown_peers_skipped",
+                fmt::format(
+                    "expiry no longer waits for {} of the dialled peers, which have never answered: start "
+                    "them, or remove their addresses",
+                    unknown),
+                {{"unknown", unknown}});
+        unknown = 0;
+    }
+    acks_.set_unknown_members(unknown);
+    if (unknown == 0) {
+        named_nodes_ = nullptr;
+    }
+}
+
+void garbage_collector::answer(net::monotonic_time now) {
     if (!draft_) {
         // An answer promises that this node's batches and its data are the same. With data outside of batches, the
         // asker could miss a concurrent write. With skipped changes, this node could lack a removal.
@@ -105,6 +182,7 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
         }
         delta_.close_batch(now);
         draft_ = barriers_.seal();
+        closings_.seal(*draft_);
         objects_.note_barrier();
         next_seal_ = net::later(now, acks_.pace().round());
         if (disk_ != nullptr) {
@@ -113,40 +191,10 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
         request_tick();
     }
     // A node that answered from memory could crash, and return from its disk with data whose tombstones are gone.
-    if (disk_ == nullptr || !awaits_disk(now, out)) {
-        PHOENIX_ASSERT(disk_ == nullptr || skips_disk_ || disk_->has_saved(unsaved_),
-                       "an answer survives a crash, unless the disk is skipped", draft_->version);
+    if (disk_ == nullptr || disk_->has_saved(unsaved_)) {
         barriers_.publish(*std::exchange(draft_, std::nullopt));
         unsaved_ = {};
     }
-}
-
-bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& out) {
-    if (disk_->has_saved(unsaved_)) {
-        skips_disk_ = false;
-        return false;
-    }
-    if ((disk_->accepts_changes() && !disk_->is_stalled()) ||
-        options_.on_absence != absence_policy::exclude) {
-        return true;
-    }
-    next_tick_ = std::min(next_tick_, net::later(now, options_.interval));
-    if (!skips_disk_ && disk_->accepts_changes() && now < net::later(next_seal_, options_.absence_min)) {
-        return true; // the stall may end soon
-    }
-    // An exclusion needs this node's answer, and the shards that call for it may all be on other nodes.
-    const bool delays_exclusion =
-        census_.has_placed_shards() && !(absences_.absent().empty() && excluded_.empty());
-    if (!skips_disk_ && (delays_exclusion || absences_.measure_excess(now))) {
-        skips_disk_ = true;
-        // Discards the census, which no absence keeps up to date.
-        absences_.recheck();
-        out.log(net::log_level::warning, "disk_skipped",
-                "garbage collection goes on without this node's disk, which is full, has failed or hangs. If "
-                "the node restarts before the disk has caught up, it loads again from its peers",
-                {});
-    }
-    return !skips_disk_;
 }
 
 void garbage_collector::set_limits(const gc_options& shares) noexcept {
@@ -155,31 +203,33 @@ void garbage_collector::set_limits(const gc_options& shares) noexcept {
 }
 
 void garbage_collector::members_changed() {
-    pruner_.members_changed();
-    absences_.recheck();
+    check_due_ = {};
 }
 
 void garbage_collector::restart() {
     draft_.reset();
-    for (procedure* const each : {&collecting_, &folding_, &taking_over_, &retiring_}) {
+    closings_.restart();
+    for (procedure* const each : {&forgetting_, &collecting_, &folding_, &taking_over_, &retiring_}) {
         each->restart();
     }
-    absences_.reset();
 }
 
 gc_status garbage_collector::status(net::monotonic_time now) const {
     gc_status status;
-    for (const batch_vector& each : delta_.rejoin().marks().all()) {
-        status.watermark.merge(each);
-    }
+    status.watermark = delta_.mark().batches;
     status.removed_objects = objects_.table().removed();
-    status.pinned_bytes = collector_.copied_bytes();
-    status.unsent_deltas = delta_.rejoin().unsent().deltas();
+    status.pinned_bytes = objects_.table().removed_bytes() + census_.expired_bytes();
+    status.absent = absent();
     status.expired_objects = expiry_.expired();
+    status.early_expirations = expiry_.expired_early();
+    status.late_renewals = objects_.late_renewals();
+    forgetter_.describe(now, status);
     collector_.describe(now, status);
     pruner_.describe(status);
-    rights_.describe(status);
-    absences_.describe(now, status);
+    status.fold_blocked_by = closings_.find_blocker();
+    if (status.blocked_by == 0 && census_.expired_bytes() > 0 && !status.absent.empty()) {
+        status.blocked_by = status.absent.front();
+    }
     return status;
 }
 
@@ -188,7 +238,6 @@ void gc_options::validate() const {
     expect(interval > net::nanoseconds(0), "tuning.gc.interval", "above zero");
     expect(search_interval > net::nanoseconds(0), "tuning.gc.search_interval", "above zero");
     expect(copies_bytes_max > 0, "tuning.gc.copies_bytes_max", "at least 1");
-    expect(absence_min >= net::nanoseconds(0), "tuning.gc.absence_min", "no less than zero");
     expect(incarnations_kept > 0, "tuning.gc.incarnations_kept", "at least 1");
     expect(incarnation_retention >= net::nanoseconds(0), "gc.incarnation_retention", "no less than zero");
 }

@@ -6,9 +6,8 @@
 //   gc.start(children);
 //
 // The parts that ask for barriers are coroutines (base/procedure.hpp). tick() does the periodic work, and answers the
-// barriers of all nodes. It sends no frames of its own. Garbage collection depends on every member's answer, not on
-// age, so an absent member delays garbage collection, folding and the removal of expired objects, within the bound of
-// absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not thread-safe.
+// barriers of all nodes. It sends no frames of its own. tests/models/watermarks.py is a model of the rules.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -17,7 +16,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/procedure.hpp"
-#include "shard/gc/absence_monitor.hpp"
+#include "shard/gc/closings.hpp"
 #include "shard/gc/counter_pruner.hpp"
 #include "shard/gc/expiry_sweeper.hpp"
 #include "shard/gc/incarnation_pruner.hpp"
@@ -65,11 +64,11 @@ public:
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
     void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {
-        absences_.recheck();
+        check_due_ = {};
     }
 
     void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {
-        absences_.recheck();
+        check_due_ = {};
         rights_.link_down();
     }
 
@@ -90,9 +89,23 @@ public:
     void restart();
 
     /// The size of the states that the present collection has copied.
-    [[nodiscard]] std::size_t copied_bytes() const noexcept { return collector_.copied_bytes(); }
+    [[nodiscard]] std::size_t copied_bytes() const noexcept {
+        return forgetter_.copied_bytes() + collector_.copied_bytes();
+    }
 
-    [[nodiscard]] absence_monitor& absences() noexcept { return absences_; }
+    /// Holds expiry back while this node dials more nodes than it has ever heard of, within the bound on pinned data.
+    /// Call it after reading the disk: such a node may have joined meanwhile, and be the only one that has a renewal.
+    /// `named_nodes` returns the number of other nodes that the configured peers may stand for.
+    void await_unknown_nodes(std::function<std::size_t()> named_nodes);
+
+    /// Returns the ids of the members that cannot be reached, ascending.
+    [[nodiscard]] std::vector<node_id> absent() const;
+
+    [[nodiscard]] closings& closer() noexcept { return closings_; }
+
+    [[nodiscard]] expiry_sweeper& expiry() noexcept { return expiry_; }
+
+    [[nodiscard]] const expiry_sweeper& expiry() const noexcept { return expiry_; }
 
     [[nodiscard]] memory_census& census() noexcept { return census_; }
 
@@ -105,11 +118,12 @@ private:
     [[nodiscard]] bool is_open() const noexcept { return acks_.phase() == codec::node_phase::open; }
 
     /// Seals and publishes this node's barrier row (shard/progress/barriers.hpp).
-    void answer(net::monotonic_time now, protocol_output& out);
-    /// True if the sealed row must wait for the disk. A full, failed or hung disk is awaited only within the bound on
-    /// pinned data, since it would otherwise fill the memory of all members.
-    [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
-    void announce_exclusions(protocol_output& out);
+    void answer(net::monotonic_time now);
+    /// Watches the data that absent members pin. Only for the shard of the ordinary objects.
+    void check_absences(net::monotonic_time now, protocol_output& out);
+    void check_unknown_nodes(protocol_output& out);
+    void report_late_renewals(net::monotonic_time now, protocol_output& out);
+    [[nodiscard]] std::size_t count_unknown_nodes() const;
 
     gc_options options_;
     object_store& objects_;
@@ -119,30 +133,44 @@ private:
     barriers& barriers_;
     persistence* disk_ = nullptr;
     const procedure::host host_;
+    procedure forgetting_{host_};
     procedure collecting_{host_};
     procedure folding_{host_};
     procedure taking_over_{host_};
     procedure retiring_{host_};
     memory_census census_;
+    closings closings_;
+    tombstone_collector forgetter_;
     tombstone_collector collector_;
     counter_pruner pruner_;
     rights_collector rights_;
     incarnation_pruner incarnations_;
     expiry_sweeper expiry_;
-    absence_monitor absences_;
     /// The exception of a procedure. The next tick() throws it, so that it is logged and counted like any other.
     std::exception_ptr failure_;
     bool is_closed_ = false;
     /// The value of member_list::arrivals() in the last tick.
     std::uint64_t arrivals_ = 0;
-    /// The excluded members at the last call of announce_exclusions().
-    std::vector<node_id> excluded_;
+    /// The completed closing in the last tick, and the incarnations that it has ended.
+    codec::closing_id closing_seen_;
+    crdt::dot_vector ended_seen_;
+
+    net::monotonic_time check_due_{};
+    bool has_warned_of_expiry_ = false;
+    /// expiry_sweeper::expired_early() at the last check of absences.
+    std::uint64_t expired_early_ = 0;
+    /// The late renewals that were logged, and the earliest time for the next warning.
+    std::uint64_t reported_renewals_ = 0;
+    net::monotonic_time renewals_due_{};
+
+    /// Set only while expiry waits for unknown nodes.
+    std::function<std::size_t()> named_nodes_;
+
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
     /// A row goes to all peers, so a node with many links answers many requests with one row.
     net::monotonic_time next_seal_{};
     persistence::position unsaved_;
-    bool skips_disk_ = false;
     net::monotonic_time next_tick_ = net::no_deadline;
 };
 

@@ -1,7 +1,5 @@
 #include "shard/gc/incarnation_pruner.hpp"
 
-#include <phoenix/config.hpp>
-
 #include "base/number_max.hpp"
 
 #include <algorithm>
@@ -12,39 +10,19 @@
 namespace phoenix::replication {
 
 net::task<> incarnation_pruner::run() {
+    codec::closing_id seen;
+    const auto has_new_closing = [this, &seen] {
+        const closing& last = closings_.completed();
+        return last.id != seen && last.horizon.leq(delta_.joined()) && delta_.is_covered();
+    };
     for (;;) {
+        co_await procedure_.until(has_new_closing);
+        seen = closings_.completed().id;
         if (const std::optional<batch_vector::entry> summary = find_summary()) {
-            co_await retire(*summary);
-        } else {
-            co_await until_changed();
+            delta_.rejoin().retired().adopt(procedure_.now(), *summary);
+            procedure_.request_tick();
         }
     }
-}
-
-net::task<> incarnation_pruner::retire(batch_vector::entry summary) {
-    const auto is_covered = [this] {
-        return delta_.is_covered();
-    };
-    const std::uint64_t arrivals = members_.arrivals();
-    std::uint64_t request = 0;
-    co_await barriers_.pass(request);
-    co_await procedure_.until(is_covered);
-    // A node with other entries would refuse the summary. If the barrier has changed none of this node's entries, and
-    // no member has missed it, all members have the same ones, also on their disks.
-    if (summary == find_summary() && arrivals == members_.arrivals()) {
-        PHOENIX_ASSERT(barriers_.has_passed(request), "all members have the retired entries", request);
-        delta_.rejoin().retired().adopt(procedure_.now(), summary);
-        procedure_.request_tick();
-    }
-}
-
-net::task<> incarnation_pruner::until_changed() {
-    const std::size_t origins = delta_.joined().size();
-    const std::uint64_t changes = members_.changes().count();
-    const auto has_changed = [this, origins, changes] {
-        return delta_.joined().size() != origins || members_.changes().count() != changes;
-    };
-    co_await procedure_.until(has_changed);
 }
 
 std::optional<batch_vector::entry> incarnation_pruner::find_summary() const {
@@ -69,11 +47,10 @@ std::optional<batch_vector::entry> incarnation_pruner::find_summary() const {
     if (former <= kept || former - kept <= options_.incarnations_kept) {
         return std::nullopt;
     }
-    // A node that the barrier skips may return with other entries.
-    if (!acks.knows_members() || members_.find_skipped() != 0) {
+    const crdt::replica_id last = (find(self) - kept - 1)->replica;
+    if (!closings_.completed().ended.is_closed(last)) {
         return std::nullopt;
     }
-    const crdt::replica_id last = (find(self) - kept - 1)->replica;
     return batch_vector::entry{last, acks.joined().summarize(last)};
 }
 

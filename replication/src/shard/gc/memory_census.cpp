@@ -23,14 +23,8 @@ constexpr net::nanoseconds census_turn_max = std::chrono::microseconds(250);
 /// A smaller object is measured in about the time that it takes to read the clock.
 constexpr std::size_t timed_bytes_min = 1024;
 constexpr std::size_t size_unit_bytes = 16;
-/// The usual size of a removed object once it is packed, with its entries in the indexes.
-constexpr std::size_t bytes_per_tombstone = 128;
-
-[[nodiscard]] std::size_t encoded_bytes_of(const stored_object& object) {
-    crdt::byte_writer state(crdt::large_strings::shared);
-    object.write_state(state);
-    return state.size();
-}
+/// The lowest bound on pinned data for a node without a memory limit.
+constexpr std::size_t unlimited_pinned_bytes = 64UL * 1024 * 1024;
 
 } // namespace
 
@@ -47,13 +41,14 @@ std::size_t memory_of(const stored_object& object) {
 memory_census::memory_census(net::loop& loop, object_store& objects, replicator& delta,
                              const gc_options& options, std::size_t memory_max, std::size_t objects_share)
     : loop_(loop), objects_(objects), delta_(delta), options_(options), memory_max_(memory_max),
-      objects_share_(objects_share) {}
+      objects_share_(objects_share) {
+    objects_.set_memory_obstacle([this] { return root_->obstacle_ ? root_->obstacle_() : ""; });
+}
 
 memory_census::~memory_census() {
-    std::erase(root_->shards_, this);
-    root_->tombstones_of_node_ -= tombstones_;
-    for (const auto purpose :
-         {&auxiliary_memory::shard_logs, &auxiliary_memory::unsent, &auxiliary_memory::transfers}) {
+    objects_.set_memory_obstacle(nullptr);
+    root_->removed_bytes_of_node_ -= removed_bytes_;
+    for (const auto purpose : {&auxiliary_memory::shard_logs, &auxiliary_memory::transfers}) {
         report(purpose, 0);
     }
     while (!accounts_.empty()) {
@@ -63,7 +58,6 @@ memory_census::~memory_census() {
 
 void memory_census::report_to(memory_census& node) {
     at_root_.emplace(node, objects_);
-    node.shards_.push_back(this);
     root_ = &node;
 }
 
@@ -74,12 +68,6 @@ void memory_census::set_auxiliary(std::size_t auxiliary_memory::* purpose, std::
     update_limit();
 }
 
-auxiliary_memory memory_census::auxiliary() const noexcept {
-    auxiliary_memory all = auxiliary_;
-    all.unsent += interval_bytes_;
-    return all;
-}
-
 inline void memory_census::report(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept {
     if (const std::size_t before = std::exchange(reported_.*purpose, bytes); bytes != before) {
         root_->set_auxiliary(purpose, root_->auxiliary_.*purpose + bytes - before);
@@ -87,28 +75,21 @@ inline void memory_census::report(std::size_t auxiliary_memory::* purpose, std::
 }
 
 inline void memory_census::report_shard() {
-    root_->tombstones_of_node_ -= std::exchange(tombstones_, objects_.table().removed());
-    root_->tombstones_of_node_ += tombstones_;
-    const unsent_changes& unsent = delta_.rejoin().unsent();
-    // The log of the ordinary objects has a share of its own.
-    report(&auxiliary_memory::shard_logs, root_ != this ? delta_.log().bytes() : 0);
-    report(&auxiliary_memory::unsent, unsent.unjoined_bytes());
-    report(&auxiliary_memory::transfers, objects_.staged_bytes());
-    if (!unsent.intervals().empty() || !intervals_.empty()) [[unlikely]] {
-        count_intervals();
+    root_->removed_bytes_of_node_ -= std::exchange(removed_bytes_, objects_.table().removed_bytes());
+    root_->removed_bytes_of_node_ += removed_bytes_;
+    if (objects_.take_growth() && is_critical()) {
+        root_->pressed_until_ = net::later(loop_.now(), options_.interval);
     }
-}
-
-void memory_census::count_intervals() {
-    const std::vector<delta_interval>& present = delta_.rejoin().unsent().intervals();
-    intervals_.remove_if([&](const counted_interval& each) {
-        return std::ranges::find(present, each.deltas, &delta_interval::deltas) == present.end();
-    });
-    for (const delta_interval& each : present) {
-        if (std::ranges::find(intervals_, each.deltas, &counted_interval::deltas) == intervals_.end()) {
-            intervals_.emplace_back(*root_, each.deltas);
+    // A placed shard with garbage may be asleep, while others fill the memory.
+    if (root_->accounts_.size() > 1) {
+        const int pressure = (is_above_bound() ? 1 : 0) + (needs_collection() ? 2 : 0) + (is_short() ? 4 : 0);
+        if ((pressure & ~std::exchange(root_->pressure_, pressure)) != 0) {
+            std::ranges::for_each(root_->accounts_, [](account* each) { each->objects_.alert(); });
         }
     }
+    // The log of the ordinary objects has a share of its own.
+    report(&auxiliary_memory::shard_logs, root_ != this ? delta_.log().bytes() : 0);
+    report(&auxiliary_memory::transfers, objects_.staged_bytes());
 }
 
 void memory_census::set_limit(std::size_t memory_max, std::size_t objects_share) {
@@ -123,6 +104,7 @@ void memory_census::set_limit(std::size_t memory_max, std::size_t objects_share)
 
 void memory_census::set_gauge(std::function<std::size_t()> gauge) {
     gauge_ = std::move(gauge);
+    gauge_read_at_ = net::no_deadline;
     restart_accounts();
 }
 
@@ -154,13 +136,32 @@ void memory_census::update_limit() noexcept {
 
 // --- Pressure.
 
+std::size_t memory_census::used_in_this_turn() const {
+    if (!gauge_) {
+        return used_bytes();
+    }
+    // Waiting for a condition allocates. If that could change the condition, a waiter near a threshold would never rest.
+    if (std::exchange(gauge_read_at_, loop_.now()) != loop_.now()) {
+        gauge_reading_ = gauge_();
+    }
+    return gauge_reading_;
+}
+
 bool memory_census::is_short() const {
-    return memory_max() != 0 && used_bytes() > memory_max() / 4 * 3;
+    return memory_max() != 0 && root_->used_in_this_turn() > memory_max() / 4 * 3;
+}
+
+bool memory_census::is_critical() const {
+    return memory_max() != 0 && root_->used_in_this_turn() > memory_max() / 8 * 7;
+}
+
+bool memory_census::is_pressed() const {
+    return loop_.now() < root_->pressed_until_ && is_short();
 }
 
 bool memory_census::needs_collection() const {
     // Live data alone may keep the memory short, and each barrier makes all members sync their disks.
-    return root_->tombstones_of_node_ * bytes_per_tombstone > memory_max() / 128 && is_short();
+    return root_->removed_bytes_of_node_ > memory_max() / 128 && is_short();
 }
 
 net::nanoseconds memory_census::hurried_pause() const noexcept {
@@ -170,8 +171,8 @@ net::nanoseconds memory_census::hurried_pause() const noexcept {
 
 // --- Accounts.
 
-memory_census::account::account(memory_census& census, object_store& objects, bool is_unsent)
-    : census_(&census), objects_(objects), is_unsent_(is_unsent) {
+memory_census::account::account(memory_census& census, object_store& objects)
+    : census_(&census), objects_(objects) {
     objects_.set_exceeded_share(census.exceeded_share_);
     try {
         observe();
@@ -266,13 +267,12 @@ void memory_census::account::record(std::size_t index, std::size_t bytes) {
 
 // --- Passes.
 
-net::monotonic_time memory_census::count_pinned(net::monotonic_time now) {
-    if (std::exchange(pinned_.is_counted, true)) {
-        return due();
+void memory_census::count_expired(bool counts) noexcept {
+    if (std::exchange(counts_expired_, counts) != counts) {
+        expired_bytes_ = 0;
+        pass_ = {};
+        pass_due_ = {};
     }
-    pass_ = {};
-    pass_due_ = now;
-    return serve(now);
 }
 
 std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
@@ -280,7 +280,7 @@ std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
 }
 
 net::monotonic_time memory_census::due() const noexcept {
-    if (root_ != this && !pinned_.is_counted) {
+    if (root_ != this) {
         return net::no_deadline;
     }
     if (pass_.is_running || tracked_bytes_ > recount_bytes_) {
@@ -293,7 +293,7 @@ net::monotonic_time memory_census::due() const noexcept {
             return std::min(gauge_pass_due_, pass_due_);
         }
     }
-    const bool is_needed = revision() != counted_ || pinned_.is_counted || objects_.is_memory_full();
+    const bool is_needed = revision() != counted_ || counts_expired_ || objects_.is_memory_full();
     return is_needed ? pass_due_ : idle_pass_due_;
 }
 
@@ -304,9 +304,8 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
     }
     if (!std::exchange(pass_.is_running, true)) {
         counted_ = revision();
-        pass_.is_full = pinned_.full_pass_due <= now;
     }
-    const std::uint64_t cluster_time = pinned_.is_counted ? objects_.wall_time() : 0;
+    const std::uint64_t cluster_time = counts_expired_ ? objects_.wall_time() : 0;
     const net::monotonic_time began = loop_.backend().now();
     std::size_t untimed_bytes = 0;
     for (std::size_t left = census_objects_per_turn; left > 0 && pass_.store < accounts_.size(); --left) {
@@ -334,71 +333,31 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
 
 std::size_t memory_census::count(account& owner, const stored_object& object, std::uint64_t cluster_time) {
     const std::size_t bytes = owner.measure(object);
-    if (owner.is_unsent_) {
-        pass_.unsent_bytes += bytes;
-    } else {
-        type_total& total = pass_.types[object.type().id()];
-        ++total.objects;
-        total.bytes += bytes;
-    }
+    type_total& total = pass_.types[object.type().id()];
+    ++total.objects;
+    total.bytes += bytes;
     if (enforces_limit()) {
         owner.record(object.index(), bytes);
     }
-    if (!pinned_.is_counted || &owner != &own_) {
-        return bytes;
-    }
-    if (object.is_removed()) {
-        // The table counts only the fixed part of a removed object.
-        pass_.garbage_bytes += pass_.is_full ? object.heap_bytes({}) : 0;
-    } else if (object.is_expired(cluster_time)) {
+    if (counts_expired_ && !object.is_removed() && object.is_expired(cluster_time)) {
         pass_.expired_bytes += bytes;
-    } else if (pass_.is_full) {
-        const std::size_t garbage = std::min(bytes, garbage_in(object));
-        pass_.live_bytes += bytes - garbage;
-        pass_.garbage_bytes += garbage;
     }
     return bytes;
-}
-
-std::size_t memory_census::garbage_in(const stored_object& object) const {
-    // A trial collection finds all kinds of garbage, but needs a copy of the object.
-    constexpr std::size_t copied_bytes_max = 128UL * 1024;
-    if (const std::size_t all = object.heap_bytes({}); all > copied_bytes_max) {
-        return all - std::min(all, object.heap_bytes({.counts_garbage = false}));
-    }
-    const std::unique_ptr<unpacked_object> copy = object.has_garbage() ? object.clone() : nullptr;
-    if (copy == nullptr) {
-        return 0;
-    }
-    const std::size_t before = encoded_bytes_of(*copy);
-    copy->collect({}, objects_.self());
-    return before - std::min(before, encoded_bytes_of(*copy));
 }
 
 void memory_census::end_pass(net::monotonic_time now) {
     pass ended = std::exchange(pass_, {});
     const net::nanoseconds pause =
-        (pinned_.is_counted || enforces_limit() ? pause_per_pass : pause_per_status_pass) * ended.duration;
+        (counts_expired_ || enforces_limit() ? pause_per_pass : pause_per_status_pass) * ended.duration;
     types_ = std::move(ended.types);
-    interval_bytes_ = ended.unsent_bytes;
+    expired_bytes_ = ended.expired_bytes;
     counted_gauge_ = gauge_ ? gauge_() : 0;
     gauge_pass_due_ = net::later(now, std::max(options_.interval, pause_per_pass * ended.duration));
-    pass_due_ = net::later(now, ended.is_full ? options_.interval : std::max(options_.interval, pause));
+    pass_due_ = net::later(now, std::max(options_.interval, pause));
     idle_pass_due_ = types_.empty() ? net::no_deadline : net::later(pass_due_, options_.search_interval);
     recount_due_ = net::later(now, 2 * ended.duration);
     const std::size_t room = objects_share_ - std::min(objects_share_, tracked_bytes_ + auxiliary_bytes_);
     recount_bytes_ = tracked_bytes_ + std::max(room / 2, objects_share_ / 32);
-    if (!pinned_.is_counted) {
-        return;
-    }
-    pinned_.expired_bytes = ended.expired_bytes;
-    if (ended.is_full) {
-        pinned_.garbage_bytes = ended.garbage_bytes;
-        pinned_.live_bytes = ended.live_bytes;
-    }
-    if (ended.is_full || pinned_.full_pass_due == net::no_deadline) {
-        pinned_.full_pass_due = net::later(now, std::max(options_.search_interval, pause));
-    }
 }
 
 std::vector<type_memory> memory_census::types() const {
@@ -411,39 +370,19 @@ std::vector<type_memory> memory_census::types() const {
     return rows;
 }
 
-std::size_t memory_census::pinned_bytes() const noexcept {
-    return objects_.table().removed_bytes() + pinned_.expired_bytes + pinned_.garbage_bytes;
-}
-
-std::size_t memory_census::pinned_bytes_of_node() const noexcept {
-    std::size_t bytes = 0;
-    for (const memory_census* const each : root_->shards_) {
-        bytes += each->pinned_.is_counted || each == this ? each->pinned_bytes() : 0;
+bool memory_census::is_above_bound(std::size_t further_bytes) const noexcept {
+    const std::size_t pinned = root_->removed_bytes_of_node_ + further_bytes;
+    if (const std::size_t bound = root_->options_.pinned_bytes_max; bound != 0) {
+        return pinned > bound;
     }
-    return bytes;
-}
-
-std::size_t memory_census::unsent_bytes_of_node() const noexcept {
-    std::size_t bytes = 0;
-    for (const memory_census* const each : root_->shards_) {
-        if (replicator& delta = each->delta_; each != root_) {
-            const std::size_t logged = delta.log().bytes();
-            bytes += delta.rejoin().unsent().bytes() + logged -
-                     std::min(logged, delta.options().buffer_bytes_kept);
-        }
+    if (pinned <= unlimited_pinned_bytes) {
+        return false;
     }
-    return bytes;
-}
-
-std::optional<std::size_t> memory_census::live_bytes() const noexcept {
-    if (!pinned_.live_bytes || root_->shards_.size() == 1) {
-        return pinned_.live_bytes;
-    }
-    std::size_t bytes = 0;
+    std::size_t all = 0;
     for (const auto& [type, total] : root_->types_) {
-        bytes += total.bytes;
+        all += total.bytes;
     }
-    return bytes - std::min(bytes, pinned_bytes_of_node());
+    return pinned > all / 2;
 }
 
 } // namespace phoenix::replication

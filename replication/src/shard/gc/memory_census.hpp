@@ -3,12 +3,11 @@
 //   const net::monotonic_time due = census.serve(now);  // in each turn
 //   for (const type_memory& each : census.types()) { ... }
 //
-// The census visits all objects in passes of short turns, and measures each with a crdt::heap_meter. A full pass also
-// looks for garbage inside the objects; it is made once in gc_options::search_interval while pinned data is counted.
+// The census visits all objects in passes of short turns, and measures each with a crdt::heap_meter.
 // Passes are too slow to stop a burst of writes. So a census that enforces a limit also remembers the size of each
 // object, and measures it again when it changes.
 //
-// The census also tells how scarce the memory is. Once it is *short*, expiry, garbage collection and exclusions hurry.
+// The census also tells how scarce the memory is. Once it is *short*, expiry and garbage collection hurry.
 // Not thread-safe.
 #pragma once
 
@@ -23,7 +22,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -53,8 +51,7 @@ public:
     /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
     class account final : private change_observer, private erasure_observer {
     public:
-        /// The store of a delta_interval counts as auxiliary_memory::unsent instead of under its types.
-        account(memory_census& census, object_store& objects, bool is_unsent = false);
+        account(memory_census& census, object_store& objects);
         account(const account&) = delete;
         account& operator=(const account&) = delete;
 
@@ -83,7 +80,6 @@ public:
         /// Null after close().
         memory_census* census_;
         object_store& objects_;
-        const bool is_unsent_;
         /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
         sparse_array<std::uint32_t> sizes_;
         std::size_t bytes_ = 0;
@@ -97,8 +93,8 @@ public:
     memory_census& operator=(const memory_census&) = delete;
     ~memory_census();
 
-    /// Lets the census of the node measure these objects, and apply its limit to them. This one then counts only pinned
-    /// data. `node` must outlive it.
+    /// Lets the census of the node measure these objects, and apply its limit to them.
+    /// `node` must outlive it.
     void report_to(memory_census& node);
 
     /// Does a small part of the work. Returns the latest time for the next call.
@@ -110,7 +106,7 @@ public:
     /// Sets a figure that the census cannot measure by itself. Only for the census of the node.
     void set_auxiliary(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept;
 
-    [[nodiscard]] auxiliary_memory auxiliary() const noexcept;
+    [[nodiscard]] const auxiliary_memory& auxiliary() const noexcept { return auxiliary_; }
 
     /// Replaces the constructor's arguments. Only for the census of the node.
     void set_limit(std::size_t memory_max, std::size_t objects_share);
@@ -132,8 +128,11 @@ public:
     /// True above three quarters of the limit.
     [[nodiscard]] bool is_short() const;
 
-    /// The value of used_bytes() above which memory is critical.
-    [[nodiscard]] std::size_t critical_bytes() const noexcept { return memory_max() / 8 * 7; }
+    /// True above seven eighths of the limit. A fast writer fills the rest before another round has freed anything.
+    [[nodiscard]] bool is_critical() const;
+
+    /// True while memory is short, if a write has just found it critical. Such writes are about to be refused.
+    [[nodiscard]] bool is_pressed() const;
 
     /// True if memory is short, and the removed objects take enough of it to justify more barriers.
     [[nodiscard]] bool needs_collection() const;
@@ -141,30 +140,19 @@ public:
     /// The pause between two rounds of this shard's work to free memory, while memory is short.
     [[nodiscard]] net::nanoseconds hurried_pause() const noexcept;
 
-    // --- Pinned data.
+    // --- Pinned data, in all shards of the node.
 
-    /// Makes the passes count pinned data, until forget_pinned(). Returns the latest time for the next serve().
-    net::monotonic_time count_pinned(net::monotonic_time now);
+    /// Makes the passes measure the expired objects, or stop that. Only for the census of the node.
+    void count_expired(bool counts) noexcept;
 
-    void forget_pinned() noexcept { pinned_ = {}; }
+    /// The size of the expired objects at the last pass; 0 unless they are counted.
+    [[nodiscard]] std::size_t expired_bytes() const noexcept { return expired_bytes_; }
 
-    /// Makes the next pass a full one.
-    void request_full_pass() noexcept { pinned_.full_pass_due = {}; }
+    /// True if the removed objects and `further_bytes` exceed gc_options::pinned_bytes_max.
+    [[nodiscard]] bool is_above_bound(std::size_t further_bytes = 0) const noexcept;
 
-    /// The size of removed objects, of expired objects, and of the records of removals inside other objects.
-    [[nodiscard]] std::size_t pinned_bytes() const noexcept;
-
-    /// The same, for all shards of the node that count pinned data. They share one bound.
-    [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
-
-    /// The size of the changes that the placed shards of the node keep for other copies: logged batches and unsent ones.
-    [[nodiscard]] std::size_t unsent_bytes_of_node() const noexcept;
-
-    /// True if this is the census of a node that has copies of placed shards.
-    [[nodiscard]] bool has_placed_shards() const noexcept { return shards_.size() > 1; }
-
-    /// The size of all other data of the node; nothing before the first full pass.
-    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept;
+    /// Sets object_store::memory_obstacle() for all shards. Only for the census of the node.
+    void set_obstacle(std::function<std::string()> describe) noexcept { obstacle_ = std::move(describe); }
 
 private:
     struct type_total {
@@ -177,32 +165,12 @@ private:
 
     struct pass {
         bool is_running = false;
-        bool is_full = false;
         /// The position in `accounts_`, and the index in that store.
         std::size_t store = 0;
         std::size_t index = 0;
         std::size_t expired_bytes = 0;
-        std::size_t garbage_bytes = 0;
-        std::size_t live_bytes = 0;
-        std::size_t unsent_bytes = 0;
         net::nanoseconds duration{0};
         type_totals types;
-    };
-
-    struct pinned_data {
-        bool is_counted = false;
-        std::size_t expired_bytes = 0;
-        std::size_t garbage_bytes = 0;
-        std::optional<std::size_t> live_bytes;
-        net::monotonic_time full_pass_due = net::no_deadline;
-    };
-
-    struct counted_interval {
-        counted_interval(memory_census& node, std::shared_ptr<object_store> store)
-            : deltas(std::move(store)), entry(node, *deltas, true) {}
-
-        const std::shared_ptr<object_store> deltas;
-        account entry;
     };
 
     [[nodiscard]] bool enforces_limit() const noexcept { return objects_share_ != 0 && !has_gauge(); }
@@ -210,10 +178,10 @@ private:
     /// Tells the census of the node about the memory that this shard has beside its objects.
     void report_shard();
     void report(std::size_t auxiliary_memory::* purpose, std::size_t bytes) noexcept;
-    /// Gives each delta_interval an account.
-    void count_intervals();
     /// Forgets all sizes, and begins a pass. Must be called when enforces_limit() may have changed.
     void restart_accounts();
+    /// Like used_bytes(), but reads a gauge only once in each turn. Only for the census of the node.
+    [[nodiscard]] std::size_t used_in_this_turn() const;
     /// Tells all stores whether the memory is full.
     void update_limit() noexcept;
     /// Returns a value that differs after nearly all changes of the objects' sizes.
@@ -222,7 +190,6 @@ private:
     [[nodiscard]] net::monotonic_time due() const noexcept;
     /// Returns the object's size.
     std::size_t count(account& owner, const stored_object& object, std::uint64_t cluster_time);
-    [[nodiscard]] std::size_t garbage_in(const stored_object& object) const;
     void end_pass(net::monotonic_time now);
 
     net::loop& loop_;
@@ -232,6 +199,8 @@ private:
     std::size_t memory_max_;
     std::size_t objects_share_;
     std::function<std::size_t()> gauge_;
+    mutable std::size_t gauge_reading_ = 0;
+    mutable net::monotonic_time gauge_read_at_ = net::no_deadline;
     pass pass_;
     /// The revision at the beginning of the last pass.
     std::pair<std::uint64_t, std::size_t> counted_;
@@ -246,11 +215,18 @@ private:
     net::monotonic_time gauge_pass_due_{};
     /// The results of the last pass.
     type_totals types_;
-    std::size_t interval_bytes_ = 0;
-    pinned_data pinned_;
+    std::size_t expired_bytes_ = 0;
+    bool counts_expired_ = false;
+
+    std::function<std::string()> obstacle_;
+    net::monotonic_time pressed_until_{};
+
+    /// One bit for each kind of pressure of which the shards have been told.
+    int pressure_ = 0;
+
     /// The sum of the sizes in all accounts, in bytes.
     std::size_t tracked_bytes_ = 0;
-    /// The figures of the whole node, without the intervals, which have accounts. Only its own census has them.
+    /// The figures of the whole node. Only its own census has them.
     auxiliary_memory auxiliary_;
     std::size_t auxiliary_bytes_ = 0;
     /// This shard's part of those figures.
@@ -261,17 +237,15 @@ private:
     std::size_t exceeded_share_ = 0;
     /// The number of changes that the accounts have observed.
     std::uint64_t observed_ = 0;
-    /// The number of this shard's removed objects at the last serve(). The census of the node has their sum.
-    std::size_t tombstones_ = 0;
-    std::size_t tombstones_of_node_ = 0;
+    /// The size of this shard's removed objects at the last serve(). The census of the node has their sum.
+    std::size_t removed_bytes_ = 0;
+    std::size_t removed_bytes_of_node_ = 0;
     /// Begins with `own_`. The others belong to the shards of keyspaces.
     std::vector<account*> accounts_;
     /// The census of the node, which may be this one, and the account there.
     memory_census* root_ = this;
     std::optional<account> at_root_;
-    std::list<counted_interval> intervals_;
-    /// This census, and those that report to it.
-    std::vector<const memory_census*> shards_{this};
+
     /// Declared last, since its constructor uses the other members.
     account own_{*this, objects_};
 };

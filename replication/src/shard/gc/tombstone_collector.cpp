@@ -19,7 +19,10 @@ constexpr std::size_t copied_bytes_per_step = 64UL * 1024 / procedure::steps_per
 /// Searching and garbage collection then take about 1 % of a processor's time at most.
 constexpr int pause_per_search = 100;
 constexpr net::nanoseconds pause_per_byte = std::chrono::nanoseconds(500);
-constexpr int intervals_per_revisit = 30;
+/// While memory is short, searches that find garbage may take this many times as much.
+constexpr int search_hurry = 25;
+
+constexpr int revisit_intervals_max = 30;
 
 /// glibc merges small free blocks only at the next large allocation, however many they are. This function makes one.
 void merge_free_blocks() noexcept {
@@ -41,7 +44,6 @@ net::task<> tombstone_collector::run() {
     // An earlier run may have ended in the middle of a collection, so this one visits all objects.
     search_ = search_plan();
     removals_ = removal_plan();
-    blocks_ = blocks();
     for (;;) {
         co_await until_due();
         co_await collect();
@@ -54,7 +56,7 @@ net::task<> tombstone_collector::collect() {
     current_ = &round;
     const scope_exit at_end([this] { current_ = nullptr; });
 
-    // The barriers prove nothing about later removals, so note which tombstones exist now. For a removed object, the
+    // The proof says nothing about later removals, so note which tombstones exist now. For a removed object, the
     // number of its last change is enough. A live object may never stop changing, and is copied instead.
     if (search_due() <= round.began) {
         co_await copy_objects(round);
@@ -62,45 +64,92 @@ net::task<> tombstone_collector::collect() {
     if (round.copies.empty() && removals_due() > procedure_.now()) {
         co_return;
     }
+    round.first_change = removals_.collected;
+    if (removals_.revisit_due <= round.began) {
+        round.first_change = 0;
+        removals_.revisit_due = net::no_deadline;
+        removals_.revisit_intervals = std::min(2 * removals_.revisit_intervals, revisit_intervals_max);
+    }
     round.last_change = objects_.changes();
     removals_.next.set(round.began, options_.interval, census_.hurried_pause());
-
-    batch_vector stable;
-    std::uint64_t list = 0;
-    std::uint64_t arrivals = 0;
-    do {
-        list = members_.number();
-        arrivals = members_.arrivals();
-        // After this, all members have the removals, and this node has all writes that were concurrent with them.
-        co_await barriers_.pass(round.request);
-        stable = delta_.joined();
-        // After this, all members have these writes, too. None can bring a removed write here as a new one.
-        co_await barriers_.pass(round.request);
-        co_await poll_until(&procedure_, &may_free_, options_.interval);
-        // A node that a Raft-managed list has admitted meanwhile may have missed one of the barriers.
-    } while (list != members_.number());
-
-    // The barriers skip nodes that are excluded or removed. One that has returned meanwhile may have missed them, too,
-    // and may not have handed over its batches yet.
-    if (members_.find_skipped() != 0 || members_.arrivals() != arrivals) {
-        // A removed write may have arrived without its batch (shard/rejoin/uncovered_objects.hpp). The watermark then
-        // lacks that batch, and such a node would undo the removal by sending it.
-        round.blockers = members_.find_uncovered(stable);
+    const bool has_removed = co_await has_removed_objects(round);
+    if (!has_removed && round.copies.empty()) {
+        removals_.collected = round.last_change;
+        co_return;
     }
-    // A skipped node that lacks part of `stable` must reload, or its state would bring removed data back.
-    PHOENIX_ASSERT(barriers_.has_passed(round.request), "all members have the watermark", round.request);
-    delta_.rejoin().marks().raise(std::move(stable));
-
+    if (closings_ != nullptr) {
+        // After the first, all members have the removals. The second brings the writes that were concurrent with them.
+        co_await closings_->pass();
+        co_await closings_->pass();
+        co_await poll_until(&procedure_, &may_free_, options_.interval);
+    } else {
+        co_await raise_watermark(round);
+    }
     co_await free_inside_objects(round);
     co_await erase_removed_objects(round);
     objects_.shrink();
     merge_free_blocks();
 }
 
+net::task<bool> tombstone_collector::has_removed_objects(const collection& round) {
+    for (std::size_t index = 0; (index = objects_.table().find_removed(index)) != no_index; ++index) {
+        if (const stored_object& object = objects_.at(index);
+            visits(object) && object.changed() > round.first_change) {
+            co_return true;
+        }
+        if (procedure_.spend()) {
+            co_await procedure_.yield();
+        }
+    }
+    co_return false;
+}
+
+net::task<> tombstone_collector::raise_watermark(collection& round) {
+    // A peer that has the watermark's batches must have every removal that it stands for. So each of these must be in
+    // a batch, and must not have come from a transfer that is still incomplete.
+    const procedure::condition is_covered = [this] {
+        return delta_.is_covered();
+    };
+    co_await procedure_.until(is_covered);
+    delta_.close_batch(procedure_.now());
+    round.mark = {delta_.joined(), delta_.joined_dots()};
+    round.request = barriers_.ask();
+    const procedure::condition may_raise = [this, &round] {
+        return (barriers_.has_passed(round.request) || is_out_of_room(round)) && has_no_copy_under_way();
+    };
+    // An idle shard that waits for an absent member needs no timer.
+    while (!may_raise()) {
+        const bool is_timed = census_.is_short() || census_.is_above_bound() || !has_no_copy_under_way();
+        const procedure::condition has_news = [this, &may_raise, is_timed] {
+            return may_raise() || (!is_timed && !has_no_copy_under_way());
+        };
+        const net::monotonic_time deadline =
+            is_timed ? net::later(procedure_.now(), options_.interval) : net::no_deadline;
+        co_await procedure_.until(has_news, deadline);
+    }
+    const auto has_batches = [&](node_id node) {
+        return delta_.acks().has_joined(node, round.mark.batches);
+    };
+    early_collections_ += std::ranges::all_of(delta_.acks().other_members(), has_batches) ? 0 : 1;
+    delta_.raise_watermark(round.mark);
+}
+
+bool tombstone_collector::is_out_of_room(const collection& round) const {
+    const bool is_short = census_.needs_collection() || (!round.copies.empty() && census_.is_critical());
+    if (!is_short && !census_.is_above_bound()) {
+        return false;
+    }
+    const auto has_batches = [&](const auto& each) {
+        return round.mark.batches.leq(each.second.has);
+    };
+    return std::ranges::all_of(delta_.acks().links(), has_batches) || census_.is_critical() ||
+           procedure_.now() - round.began >= options_.interval;
+}
+
 bool tombstone_collector::has_no_copy_under_way() const {
     // An object copied before a removal must not arrive after the removal was forgotten. Likewise, a snapshot in
     // progress must keep its removals, or replaying the journal on top of the snapshot could restore removed data.
-    return !delta_.is_transferring() && !is_copying_();
+    return delta_.may_forget() && !is_copying_();
 }
 
 net::task<> tombstone_collector::copy_objects(collection& round) {
@@ -113,7 +162,8 @@ net::task<> tombstone_collector::copy_objects(collection& round) {
         search_.next = objects_.table().find_changed(search_.next, search_.searched);
         if (search_.next == no_index) {
             search_.searched = search_.began_after;
-            search_.due = net::no_deadline;
+            search_.needed_since = net::no_deadline;
+            search_.planned = search_.planned > round.began ? search_.planned : net::no_deadline;
             break;
         }
         if (procedure_.spend(1 + copy_if_needed(round, search_.next) / copied_bytes_per_step)) {
@@ -123,19 +173,23 @@ net::task<> tombstone_collector::copy_objects(collection& round) {
     }
     spent += procedure_.worked();
     // Up to one `search_interval` of past idle time is deducted from the pause, so a few searches can run back to back.
-    const net::monotonic_time rested_from =
-        std::max(search_.rest_until, procedure_.now() - options_.search_interval);
-    search_.rest_until =
-        net::later(rested_from,
-                   pause_per_search * spent + static_cast<std::int64_t>(round.copied_bytes) * pause_per_byte);
+    const net::nanoseconds pause =
+        pause_per_search * spent + static_cast<std::int64_t>(round.copied_bytes) * pause_per_byte;
+    const net::monotonic_time now = procedure_.now();
+    search_.rest_until = {
+        net::later(std::clamp(search_.rest_until.usual, now - options_.search_interval, now), pause),
+        net::later(now,
+                   std::max(round.copies.empty() ? pause : pause / search_hurry, census_.hurried_pause()))};
 }
 
 std::size_t tombstone_collector::copy_if_needed(collection& round, std::size_t index) {
-    const stored_object& object = objects_.table().at(index);
     // A busy queue may be empty at every search, and yet never rest for long enough to be erased.
-    if ((object.is_removed() && !object.type().keeps_tombstones()) || !object.has_garbage()) {
+    if (const stored_object& found = objects_.at(index);
+        !visits(found) || (found.is_removed() && !found.type().keeps_tombstones()) || !found.has_garbage()) {
         return 0;
     }
+    tidy(index);
+    const stored_object& object = objects_.at(index);
     crdt::byte_writer state(crdt::large_strings::shared);
     if (crdt::slice_cursor outline(crdt::slice_purpose::collect); object.is_large(outline.purpose)) {
         object.slice(outline)->write_state(state);
@@ -149,14 +203,16 @@ std::size_t tombstone_collector::copy_if_needed(collection& round, std::size_t i
 }
 
 net::task<> tombstone_collector::free_inside_objects(collection& round) {
-    const bool retires = barriers_.is_first_member();
     for (; !round.copies.empty(); round.copies.pop_back()) {
         const copied_state& copy = round.copies.back();
-        if (!skip_if_blocked(round, copy.index)) {
-            free_tombstones(round, copy.index, copy.state);
-            if (retires) {
-                despite_full_disk(objects_, [&] { return objects_.retire(copy.index, copy.state); });
+        free_tombstones(round, copy.index, copy.state);
+        const stored_object& object = objects_.at(copy.index);
+        if (closings_ == nullptr && object.changed() <= round.last_change && object.has_garbage()) {
+            if (!left_) {
+                left_ = {object.changed(), round.mark.dots,
+                         net::later(round.began, options_.search_interval)};
             }
+            left_->first_change = std::min(left_->first_change, object.changed());
         }
         if (procedure_.spend(1 + copy.state.size() / copied_bytes_per_step)) {
             co_await yield_while_freeing();
@@ -167,21 +223,20 @@ net::task<> tombstone_collector::free_inside_objects(collection& round) {
 }
 
 net::task<> tombstone_collector::erase_removed_objects(collection& round) {
-    const bool is_first = barriers_.is_first_member();
-    const bool is_revisit = removals_.revisit_due <= round.began || census_.needs_collection();
     bool has_left_any = false;
     // The number of objects that this turn must handle, whatever time that takes.
     std::uint64_t owed = 0;
     for (std::size_t index = 0; (index = objects_.table().find_removed(index)) != no_index; ++index) {
         // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
         round.last_change = std::min(round.last_change, objects_.first_change_in_use() - 1);
-        const std::uint64_t changed = objects_.at(index).changed();
-        if (changed <= round.last_change && !skip_if_blocked(round, index)) {
+        const stored_object& object = objects_.at(index);
+        if (visits(object) && round.first_change < object.changed() &&
+            object.changed() <= round.last_change) {
             owed -= owed > 0 ? 1U : 0U;
-            const bool retires = is_first || (is_revisit && changed <= removals_.left_until);
             if (free_tombstones(round, index)) {
                 ++collected_objects_;
-            } else if (!retires || !despite_full_disk(objects_, [&] { return objects_.retire(index); })) {
+            } else {
+                tidy(index);
                 has_left_any = true;
             }
         }
@@ -194,34 +249,27 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
                                               : 0;
         }
     }
-    removals_.collected = round.last_change;
-    if (!has_left_any) {
-        removals_.revisit_due = net::no_deadline;
-    } else if (is_revisit || removals_.revisit_due == net::no_deadline) {
-        removals_.revisit_due = net::later(procedure_.now(), intervals_per_revisit * options_.interval);
-        removals_.left_until = round.last_change;
+    removals_.collected = std::max(removals_.collected, round.last_change);
+    if (has_left_any && removals_.revisit_due == net::no_deadline) {
+        removals_.revisit_due = net::later(procedure_.now(), removals_.revisit_intervals * options_.interval);
+    } else if (removals_.revisit_due == net::no_deadline) {
+        removals_.revisit_intervals = 1;
     }
-}
-
-bool tombstone_collector::skip_if_blocked(const collection& round, std::size_t index) {
-    const auto found = std::ranges::find_if(round.blockers, [&](const crdt::replica_id& writer) {
-        return objects_.at(index).has_writes_of(writer);
-    });
-    if (found == round.blockers.end()) {
-        return false;
-    }
-    blocks_.since = blocks_.writers.empty() ? round.began : blocks_.since;
-    blocks_.writers.insert(*found);
-    return true;
 }
 
 bool tombstone_collector::free_tombstones(const collection& round, std::size_t index,
                                           const crdt::byte_source& copy) {
     PHOENIX_ASSERT(!copy.empty() || objects_.at(index).changed() <= round.last_change,
-                   "a tombstone is older than its barriers", index, round.last_change);
-    PHOENIX_ASSERT(barriers_.has_passed(round.request), "all members have the removal", round.request);
+                   "a tombstone is older than its proof", index, round.last_change);
     PHOENIX_ASSERT(has_no_copy_under_way(), "no older copy of the object can arrive", index);
-    return objects_.collect(index, copy);
+    if (closings_ == nullptr) {
+        return objects_.forget(index, round.mark.dots, copy);
+    }
+    return despite_full_disk(objects_, [&] { return objects_.collect(index, copy); });
+}
+
+void tombstone_collector::tidy(std::size_t index) {
+    despite_full_disk(objects_, [&] { return objects_.tidy(index); });
 }
 
 net::task<> tombstone_collector::yield_while_freeing() {
@@ -234,36 +282,44 @@ net::task<> tombstone_collector::yield_while_freeing() {
 
 net::task<> tombstone_collector::until_due() {
     for (;;) {
-        const net::monotonic_time unblock_due = unblock_if_due();
-        if (const std::optional<net::nanoseconds> delay = find_search_delay()) {
-            search_.due = net::later(procedure_.now(), *delay);
-            search_.folds_seen = barriers_.folds_heard();
+        if (are_leftovers_due()) {
+            search_.searched =
+                std::min(search_.searched, std::exchange(left_, std::nullopt)->first_change - 1);
+        }
+        if (has_unplanned_search()) {
+            search_.needed_since = procedure_.now();
         }
         const net::monotonic_time due = std::min(search_due(), removals_due());
         if (due <= procedure_.now()) {
             co_return;
         }
         const auto has_news = [this, due] {
-            return removals_due() < due || find_search_delay();
+            return std::min(search_due(), removals_due()) < due || has_unplanned_search() ||
+                   are_leftovers_due();
         };
-        const net::monotonic_time deadline = std::min(due, unblock_due);
+        const net::monotonic_time deadline =
+            left_ && left_->due > procedure_.now() ? std::min(due, left_->due) : due;
         co_await procedure_.until(has_news, deadline);
     }
 }
 
-std::optional<net::nanoseconds> tombstone_collector::find_search_delay() const noexcept {
-    if (search_.next == no_index && search_.folds_seen != barriers_.folds_heard()) {
-        return net::nanoseconds(0);
-    }
-    if (search_.due == net::no_deadline && objects_.changes() > search_.searched) {
-        // The longest interval would give net::no_deadline, which means that no search is planned.
-        return std::min<net::nanoseconds>(options_.search_interval, std::chrono::years(100));
-    }
-    return std::nullopt;
+bool tombstone_collector::has_unplanned_search() const noexcept {
+    return search_.needed_since == net::no_deadline && objects_.changes() > search_.searched;
 }
 
-net::monotonic_time tombstone_collector::search_due() const noexcept {
-    return std::max(search_.due, search_.rest_until);
+bool tombstone_collector::are_leftovers_due() const noexcept {
+    return left_ && left_->due <= procedure_.now() && search_.next == no_index &&
+           left_->dots != delta_.joined_dots();
+}
+
+net::monotonic_time tombstone_collector::search_due() const {
+    if (search_.needed_since == net::no_deadline) {
+        return net::no_deadline;
+    }
+    return census_.is_short() ? std::max(search_.needed_since, search_.rest_until.hurried)
+                              : std::max(std::min(net::later(search_.needed_since, options_.search_interval),
+                                                  search_.planned),
+                                         search_.rest_until.usual);
 }
 
 net::monotonic_time tombstone_collector::removals_due() const {
@@ -275,35 +331,21 @@ net::monotonic_time tombstone_collector::removals_due() const {
                : std::max(removals_.next.usual, removals_.revisit_due);
 }
 
-net::monotonic_time tombstone_collector::unblock_if_due() {
-    if (blocks_.writers.empty() || search_.next != no_index) {
-        return net::no_deadline;
-    }
-    if (blocks_.check_due <= procedure_.now()) {
-        blocks_.check_due = net::later(procedure_.now(), options_.interval);
-        if (members_.find_skipped() == 0 ||
-            !std::ranges::includes(members_.find_uncovered(delta_.joined()), blocks_.writers)) {
-            blocks_.writers.clear();
-            search_.searched = removals_.collected = 0;
-        }
-    }
-    return blocks_.check_due;
-}
-
 void tombstone_collector::describe(net::monotonic_time now, gc_status& status) const {
-    status.collected_objects = collected_objects_;
-    if (current_ != nullptr && current_->request != 0) {
-        status.waiting = now - current_->began;
-        status.blocked_by = barriers_.find_blocker(current_->request);
-        if (status.blocked_by == 0 && !has_no_copy_under_way()) {
-            status.blocked_by = objects_.self().node;
-        }
+    status.collected_objects += collected_objects_;
+    status.early_collections += early_collections_;
+    status.pinned_bytes += copied_bytes();
+    if (current_ == nullptr || (status.blocked_by != 0 && status.waiting >= now - current_->began)) {
+        return;
     }
-    // Blocked objects take precedence in the status, unless the present collection is overdue.
-    const node_id absent = members_.find_skipped();
-    if (!blocks_.writers.empty() && absent != 0 && status.waiting <= options_.interval) {
-        status.waiting = now - blocks_.since;
-        status.blocked_by = absent;
+    node_id blocker =
+        closings_ != nullptr ? closings_->find_blocker() : barriers_.find_blocker(current_->request);
+    if (blocker == 0 && !(has_no_copy_under_way() && delta_.is_covered())) {
+        blocker = objects_.self().node;
+    }
+    if (blocker != 0 || status.blocked_by == 0) {
+        status.blocked_by = blocker;
+        status.waiting = now - current_->began;
     }
 }
 

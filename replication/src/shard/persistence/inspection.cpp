@@ -33,16 +33,9 @@ public:
 
     /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.
     void add(const codec::received_frame& frame, bool keeps) {
-        // The unsent changes that follow the first transfer are contained in its objects.
-        has_ended_ = has_ended_ || frame.kind() == codec::frame_kind::transfer_end ||
-                     (frame.kind() == codec::frame_kind::transfer_begin && count > 0);
-        if (has_ended_) {
-            return;
-        }
         const codec::limits limits = any_limits();
         switch (frame.kind()) {
         case codec::frame_kind::members:
-        case codec::frame_kind::watermark:
             if (keeps) {
                 members.push_back(frame.share());
             }
@@ -117,7 +110,6 @@ private:
     std::uint64_t last_part_ = 0;
     /// The type, key and number of the slice that would continue the last one.
     std::tuple<std::uint64_t, std::string, std::uint64_t> next_slice_;
-    bool has_ended_ = false;
 };
 
 [[nodiscard]] net::task<snapshot_frames> read_frames(std::string path, snapshot_head head, bool keeps) {
@@ -136,12 +128,13 @@ private:
 }
 
 /// Writes a snapshot with the objects that can be read. Some objects may be missing, so the snapshot must not claim to
-/// contain any batch: the version vector in its `transfer_begin` frame is empty.
+/// contain any batch: the version vector in its `transfer_begin` frame is empty. The watermark stays, for these objects.
 [[nodiscard]] net::task<> write_readable_part(std::string path, snapshot_head head, snapshot_frames found) {
     const codec::limits limits = any_limits();
     std::vector<codec::frame> content = std::move(found.members);
     codec::behind covered;
     covered.has = std::exchange(found.begin.has, {});
+    found.begin.dots.clear();
     content.push_back(codec::encode(found.begin, limits));
     content.insert(content.end(), found.objects.begin(), found.objects.end());
     codec::transfer_end end;
@@ -252,6 +245,12 @@ private:
     co_return paths;
 }
 
+[[nodiscard]] net::task<> write_rollback_mark(std::string directory) {
+    const std::string path = rollback_mark(directory);
+    const net::file mark = co_await net::file::open(path, write_or_create);
+    co_await net::sync_directory(directory);
+}
+
 /// Returns numbers that change whenever a node replaces a snapshot, drops a copy or releases records.
 [[nodiscard]] std::vector<std::uint64_t> revision_of(const manifest& stored) {
     std::vector<std::uint64_t> numbers{stored.first_record, stored.next_copy};
@@ -309,9 +308,6 @@ private:
     if (each.kind == snapshot_record) {
         return fmt::format("snapshot {} is complete", crdt::byte_reader(each.payload).read_fixed64());
     }
-    if (each.kind == held_record) {
-        return "the batches that other members hold";
-    }
     if (each.kind == dropped_record) {
         return "the copy is dropped";
     }
@@ -366,6 +362,15 @@ net::task<directory_report> inspect_directory(std::string directory,
     }
 }
 
+net::task<> accept_rollback(std::string directory) {
+    const std::optional<journal_length> length = co_await read_length(directory);
+    if (!length) {
+        throw_error(errc::invalid_request, directory + " contains no data of a node");
+    }
+    const net::file lock = co_await lock_directory(directory);
+    co_await write_rollback_mark(directory);
+}
+
 net::task<directory_report> repair_directory(std::string directory) {
     const net::file lock = co_await lock_directory(directory);
     std::vector<kept_record> records;
@@ -376,6 +381,10 @@ net::task<directory_report> repair_directory(std::string directory) {
         }
     };
     directory_report found = co_await inspect_once(directory, stored, keep);
+    if (!found.is_intact()) {
+        // The dropped parts may have had a promise.
+        co_await write_rollback_mark(directory);
+    }
     // The journal must no longer name a lost snapshot, either.
     const bool rewrites_journal =
         !found.journal.damaged.empty() ||

@@ -113,6 +113,10 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     logged_bytes_ = found.logged_bytes;
     continuity_ = found.has_gap ? continuity::has_gap : continuity::complete;
     is_damaged_ = found.is_damaged;
+    if (is_damaged_) {
+        // The lost part may have had a promise.
+        members_.list().closings().excuse();
+    }
     is_filled_ = found.is_filled && !found.is_damaged;
     was_filled_ = found.is_filled && tag_.shard.is_placed();
     if (journal_->interruptions() > 0) {
@@ -157,7 +161,6 @@ bool persistence::is_healed() const {
 }
 
 void persistence::update_owner() {
-    is_reloading_ = true;
     loaded_.reset();
     if (journal_ != nullptr) {
         if (!tag_.shard.is_placed()) {
@@ -213,7 +216,7 @@ void persistence::update_filled() {
 
 void persistence::append_members() {
     const member_list& all = members_.list();
-    members_seen_ = all.changes().count();
+    members_seen_ = all.changes().count() + all.closings().revision();
     codec::members page;
     const auto append_page = [&] {
         append(members_record, codec::encode(page, any_limits()));
@@ -225,26 +228,15 @@ void persistence::append_members() {
             append_page();
         }
     }
+    page.closings = all.closings().save(self());
     append_page();
 }
 
 void persistence::append_members_if_changed() {
-    if (members_.list().changes().count() != members_seen_) [[unlikely]] {
+    const member_list& all = members_.list();
+    if (all.changes().count() + all.closings().revision() != members_seen_) [[unlikely]] {
         append_members();
     }
-}
-
-void persistence::append_held_if_due() {
-    const delta_options& limits = delta_.options();
-    // A recovery keeps the batches after the last such record in memory, for all placed shards at once.
-    const std::size_t divisor = members_.list().is_cluster() ? 8 : 32;
-    if (batches_since_held_ <= limits.buffer_batches_max / 8 &&
-        bytes_since_held_ <= std::min(limits.buffer_bytes_max, limits.window_bytes) / divisor) {
-        return;
-    }
-    batches_since_held_ = bytes_since_held_ = 0;
-    append(held_record,
-           codec::encode(codec::behind{to_wire(delta_.rejoin().unsent().update_held())}, any_limits()));
 }
 
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
@@ -267,10 +259,10 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             return interrupt();
         }
         log_.append_formats_if_changed();
+        // A copy that has a batch after a crash must also know the copies and the closings that it knew before.
+        append_members_if_changed();
         pieces_.clear();
         if (tag_.shard.is_placed()) {
-            // A copy that has a batch after a crash must also know the copies that it knew before.
-            append_members_if_changed();
             pieces_.push_back(tag_.prefix());
         }
         for (const codec::frame& each : batch.frames) {
@@ -287,8 +279,6 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             batch.large != nullptr
                 ? journal_->append(kind, std::make_unique<batch_payload>(tag_, batch.large))
                 : journal_->append(kind, pieces_);
-        ++batches_since_held_;
-        bytes_since_held_ += batch.bytes;
         const journaled_batch added{record, origin, batch.last};
         present_.add(added, batch.first);
         if (next_) {
@@ -307,7 +297,6 @@ void persistence::tick() {
     if (!is_filled_) {
         update_filled();
     }
-    append_held_if_due();
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }
@@ -320,18 +309,11 @@ void persistence::tick() {
     if (is_damaged_ && continuity_ == continuity::complete && !is_writing_snapshot() && is_healed()) {
         request_snapshot(); // the next snapshot replaces the damaged data
     }
-    if (is_interrupted() && (journal_->is_full() || (is_open() && !has_all_durable()))) {
+    if (is_interrupted() && journal_->is_full()) {
         fail_if_interrupted();
     }
     if (needs_snapshot() || needs_reserve()) {
         log_.request_work();
-    }
-    if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
-        loop_.log(
-            net::log_level::error, disk_component, "snapshots_suspended",
-            "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
-            "restart it, unless the peer that received these changes comes back",
-            {{"directory", log_.directory()}});
     }
     objects_.set_disk_full(!accepts_changes());
 }
@@ -445,9 +427,7 @@ bool persistence::needs_snapshot() const noexcept {
     if (is_writing_snapshot() || delta_.is_receiving_transfer() || journal_->is_lost()) {
         return false;
     }
-    const bool is_due = continuity_ != continuity::complete || has_outdated_files() || delays_release();
-    // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
-    return is_due && has_all_durable();
+    return continuity_ != continuity::complete || has_outdated_files() || delays_release();
 }
 
 bool persistence::is_more_urgent_than(const persistence& other) const noexcept {
@@ -464,7 +444,7 @@ net::task<> persistence::write_snapshot() {
     // complete snapshot stays intact.
     const std::string path =
         snapshot_path(log_.directory(), tag_, snapshot_.id + 1) + (tag_.shard.is_placed() ? ".new" : "");
-    PHOENIX_ASSERT(!is_writing_snapshot_ && has_all_durable(),
+    PHOENIX_ASSERT(!is_writing_snapshot_ && durable_.entries().leq(delta_.joined()),
                    "a snapshot has every batch of the files that it replaces", tag_.copy,
                    is_writing_snapshot_);
     is_writing_snapshot_ = true;
@@ -501,24 +481,23 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     log_.append_clock();
     head.owner = log_.owner();
     snapshot_content content;
-    content.has = delta_.joined();
+    content.vectors = {delta_.joined(), delta_.joined_dots(), delta_.mark()};
     content.latest = objects_.timestamps().last();
     for (const auto& [node, row] : members_.list().rows()) {
         content.members.push_back(saved_row(row));
     }
     content.formats = members_.list().formats().rows();
+    content.closings = members_.list().closings().save(self());
     const std::uint64_t outdated = outdated_changes();
-    content.watermarks = delta_.rejoin().marks().all();
-    content.unsent = delta_.rejoin().unsent().parts();
-    next_ = coverage{content.has, {}};
-    const batch_vector has = content.has;
+    const batch_vector has = content.vectors.has;
+    next_ = coverage{has, {}};
     // Decided before the objects are written: data that peers supply later may miss this snapshot.
     const bool heals = is_damaged_ && is_healed();
     const snapshot_gate gate = [this] {
         return end_snapshot();
     };
     const snapshot_head written = co_await replication::write_snapshot(
-        path, head, std::move(content), objects_, delta_.options().frames,
+        path, head, std::move(content), objects_, delta_.marks(), delta_.options().frames,
         log_.options().snapshot_compression, gate);
     PHOENIX_ASSERT(head.next_record <= journal_->durable() + 1,
                    "a snapshot is complete only once the journal is durable up to its position",

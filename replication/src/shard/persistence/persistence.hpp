@@ -119,9 +119,6 @@ public:
 
     void confirm_filled();
 
-    /// See durability_status::needs_restart.
-    [[nodiscard]] bool needs_restart() const noexcept { return is_open() && !has_all_durable(); }
-
     /// The batches that this node would have after a crash.
     [[nodiscard]] const tracked_vector& durable() const noexcept { return durable_; }
 
@@ -249,17 +246,12 @@ private:
                delta_.rejoin().retired().adoptions();
     }
 
-    /// Records which batches other members hold, often enough for a replay to learn it before its log overflows.
-    void append_held_if_due();
     [[nodiscard]] bool is_healed() const;
     /// Makes all changes made so far durable as soon as possible.
     void commit();
     /// Stops the durable vector until the next snapshot.
     void interrupt();
     void end_groups(const std::string& failure);
-
-    /// False if the node has dropped its objects to load them again, and still lacks batches that are on its disk.
-    [[nodiscard]] bool has_all_durable() const noexcept { return durable_.entries().leq(delta_.joined()); }
 
     [[nodiscard]] bool is_open() const noexcept { return delta_.acks().phase() == codec::node_phase::open; }
 
@@ -304,9 +296,6 @@ private:
     std::uint64_t members_seen_ = 0;
     /// The value of outdated_changes() at the start of the last complete snapshot; empty if it is known to be outdated.
     std::optional<std::uint64_t> outdated_rewritten_ = 0;
-    /// The batches in the journal after its last `held_record`, and their size.
-    std::size_t batches_since_held_ = 0;
-    std::size_t bytes_since_held_ = 0;
 
     std::shared_ptr<commit_group> open_group_;
     std::deque<std::shared_ptr<commit_group>> groups_;
@@ -316,8 +305,6 @@ private:
     snapshot_head snapshot_;
     /// The attempts that have failed since then.
     std::uint64_t failed_snapshots_ = 0;
-    /// True from the start of a new incarnation until the node is open. The node may have dropped its objects.
-    bool is_reloading_ = false;
     bool is_writing_snapshot_ = false;
     /// The result of expected_growth() when space was last reserved for the next snapshot.
     std::uint64_t reserved_growth_ = 0;

@@ -169,29 +169,46 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
     const std::string path = snapshot_path(directory_, stored.tag, head.id);
     snapshot_content content = co_await read_snapshot(path, head, copy.objects, copy.members.list().formats(),
                                                       &copy.delta.buffers());
-    // The vector of a damaged snapshot is dropped. It would claim the unreadable objects, and no peer would send them.
-    if (content.is_complete) {
-        copy.delta.restore_vector(content.has);
-        for (batch_vector& each : content.watermarks) {
-            // Skips watermarks that `content.has` does not cover: repair_directory() may have cleared it.
-            if (each.leq(content.has)) {
-                copy.delta.rejoin().marks().raise(std::move(each));
-            }
-        }
-    } else {
+    restore_vectors(copy, content, head.owner.node);
+    if (!content.is_complete) {
         report_damage(&copy, "a part of " + path + " cannot be read");
     }
     copy.objects.timestamps().restore(content.latest);
     codec::members page;
     page.rows = std::move(content.members);
     page.formats = std::move(content.formats);
+    page.closings = std::move(content.closings);
     restore_members(copy, page);
-    if (content.is_complete) {
-        copy.delta.rejoin().unsent().restore(loop_.now(), std::move(content.unsent));
-    }
-    copy.covered = std::move(content.covered);
     copy.changes = copy.objects.changes();
     copy.has = copy.delta.joined();
+}
+
+[[gnu::cold]] void recovery::restore_vectors(restored_copy& copy, const snapshot_content& content,
+                                             node_id writer) {
+    // The vector also counts the batches whose changes the writer has skipped, for want of their type.
+    std::set<std::uint64_t> gained;
+    if (const auto own = std::ranges::find(content.members, writer, &codec::member::node);
+        own != content.members.end()) {
+        for (const std::uint64_t id : own->skipped) {
+            if (const object_type* const type = copy.objects.types().find(id)) {
+                gained.insert(type->id());
+            } else if (!std::ranges::binary_search(own->types, id)) {
+                copy.objects.skip_type(id);
+            }
+        }
+    }
+    const watermark& mark = content.vectors.mark;
+    copy.covered = content.covered;
+    copy.covered.merge(mark.batches);
+    // repair_directory() clears the vector, but not the watermark.
+    if (content.is_complete && gained.empty() && mark.batches.leq(content.vectors.has)) {
+        copy.delta.restore_vectors(content.vectors);
+    } else if (!mark.batches.empty()) {
+        // The vector would claim the missing data, so no peer would send it, and the watermark would remove it from the
+        // peers. Only the objects that this node has can vouch for their removals.
+        copy.delta.salvage(mark,
+                           [&](const stored_object& each) { return !gained.contains(each.type().id()); });
+    }
 }
 
 void recovery::restore(record found) {
@@ -226,8 +243,6 @@ void recovery::restore(restored_copy& copy, const record& found) {
                                             !std::ranges::binary_search(copy.former_types, type);
                                  });
         copy.delta.set_observer(observer);
-    } else if (found.kind == held_record) {
-        copy.delta.restore_held(from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
     } else if (found.kind == members_record) {
         const auto page = codec::decode<codec::members>(frames.front(), any_limits());
         if (!page.formats.empty()) {
@@ -238,6 +253,9 @@ void recovery::restore(restored_copy& copy, const record& found) {
 }
 
 void recovery::restore_members(restored_copy& copy, const codec::members& page) {
+    if (!page.closings.empty()) {
+        copy.members.list().closings().restore(self_.node, page.closings);
+    }
     for (const codec::data_format& each : page.formats) {
         copy.versions.try_emplace(each.name, each.version);
     }
@@ -252,8 +270,7 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
             loop_.log(net::log_level::warning, disk_component, "member_row_dropped",
                       fmt::format("the saved details of node {} are dropped: {}", each.node, e.what()),
                       {{"directory", directory_}, {"peer", each.node}});
-            copy.members.merge(
-                {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
+            copy.members.merge({.node = each.node, .listing = each.listing % 2});
         }
     }
 }

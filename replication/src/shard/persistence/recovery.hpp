@@ -36,8 +36,6 @@ inline constexpr auto batch_record = record_kind{1};
 /// Like batch_record, for a batch whose timestamp was refused (logged_batch::is_stamp_refused).
 inline constexpr auto unstamped_batch_record = record_kind{8};
 inline constexpr auto members_record = record_kind{2};
-/// A `behind` frame with the result of unsent_changes::update_held().
-inline constexpr auto held_record = record_kind{3};
 /// The two fields of a saved_clock, with 8 bytes each.
 inline constexpr auto clock_record = record_kind{7};
 
@@ -117,6 +115,8 @@ private:
     /// Creates the copy if necessary.
     [[nodiscard]] restored_copy& open(const stored_copy& stored);
     [[nodiscard]] net::task<> restore_snapshot(const stored_copy& stored);
+    /// Gives the vectors up if the snapshot lacks data that they cover. `writer` is the node that has written it.
+    static void restore_vectors(restored_copy& copy, const snapshot_content& content, node_id writer);
     void restore(record found);
     void restore(restored_copy& copy, const record& found);
     void restore_members(restored_copy& copy, const codec::members& page);

@@ -325,7 +325,6 @@ durability_status shard_log::status() const {
         // There is no journal while the directory is being read, which is no sign of a full disk.
         all.accepts_changes = all.accepts_changes && (!journal_ || shard->accepts_changes());
         all.is_behind = all.is_behind || shard->is_behind();
-        all.needs_restart = all.needs_restart || shard->needs_restart();
     }
     return all;
 }

@@ -9,8 +9,6 @@
 #include <phoenix/replication/type_registry.hpp>
 
 #include "base/any_limits.hpp"
-#include "shard/delta/batch_frames.hpp"
-#include "shard/rejoin/watermarks.hpp"
 #include "shard/transfer/transfer_source.hpp"
 #include "shard/transfer/transfer_target.hpp"
 #include "storage/file_io.hpp"
@@ -28,7 +26,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 9;
+constexpr std::uint32_t snapshot_format = 10;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -65,47 +63,12 @@ struct head_payload {
     return encoded;
 }
 
-[[nodiscard]] net::task<> write_objects(block_writer& to, std::uint64_t id, const object_store& objects,
-                                        const readable_types& versions, codec::limits limits) {
-    transfer_source source(id, objects, 0, {}, versions);
-    for (std::uint64_t frames = 1; !source.is_over(); ++frames) {
-        const codec::frame next = source.next(objects, limits);
-        source.acked(frames);
-        co_await to.add(next.bytes());
-    }
-}
-
-[[nodiscard]] net::task<> write_batch(block_writer& to, const logged_batch& batch) {
-    // Damaged memory must not make the whole snapshot unreadable.
-    if (batch.large == nullptr && are_intact(batch.frames, batch.bytes)) {
-        for (const codec::frame& each : batch.frames) {
-            co_await to.add(each.bytes());
-        }
-    }
-    for (large_batch::reader frames(batch.large); batch.large != nullptr && !frames.is_done();) {
-        const codec::frame next = frames.next();
-        if (next.empty()) {
-            break;
-        }
-        co_await to.add(next.bytes());
-    }
-}
-
-[[nodiscard]] net::task<> write_interval(block_writer& to, const delta_interval& interval,
-                                         const readable_types& versions, codec::limits limits) {
-    codec::transfer_begin begin;
-    begin.transfer = interval.first;
-    begin.has.push_back({to_wire(interval.origin), interval.last});
-    begin.objects = interval.deltas->size();
-    co_await write_snapshot_frame(to, codec::encode(begin, limits));
-    co_await write_objects(to, interval.first, *interval.deltas, versions, limits);
-}
-
 } // namespace
 
 net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
-                                        const object_store& objects, codec::limits limits,
-                                        codec::compression algorithm, snapshot_gate until_durable) {
+                                        const object_store& objects, const watermarks& marks,
+                                        codec::limits limits, codec::compression algorithm,
+                                        snapshot_gate until_durable) {
     const codec::limits vectors = any_limits();
     net::file file = co_await net::file::open(path, write_or_create);
     co_await net::sync_directory(directory_of(path));
@@ -118,28 +81,22 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     codec::members members;
     members.rows = std::move(content.members);
     members.formats = std::move(content.formats);
+    members.closings = std::move(content.closings);
     co_await write_snapshot_frame(frames, codec::encode(members, vectors));
-    for (const batch_vector& mark : content.watermarks) {
-        const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
-        for (const codec::frame& each : pages) {
-            co_await frames.add(each.bytes());
-        }
-    }
     codec::transfer_begin begin;
     begin.transfer = head.id;
-    begin.has = to_wire(content.has);
+    content.vectors.write_to(begin);
     begin.latest = {content.latest.wall_us, content.latest.logical};
     begin.objects = objects.size();
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
-    const readable_types versions(objects, {});
-    co_await write_objects(frames, head.id, objects, versions, limits_of_objects(limits));
-    for (const unsent_part& each : content.unsent) {
-        if (const auto* const batch = std::get_if<logged_batch>(&each)) {
-            co_await write_batch(frames, *batch);
-        } else if (const auto* const interval = std::get_if<delta_interval>(&each)) {
-            co_await write_interval(frames, *interval, versions, limits_of_objects(limits));
-        }
+    transfer_source source(head.id, objects, 0, {}, readable_types(objects, {}));
+    source.carry(marks, content.vectors.has);
+    for (std::uint64_t count = 1; !source.is_over(); ++count) {
+        const codec::frame next = source.next(objects, limits_of_objects(limits));
+        source.acked(count);
+        co_await frames.add(next.bytes());
     }
+    co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     co_await frames.flush();
     co_await file.sync_data();
 
@@ -226,16 +183,16 @@ public:
             content.members.insert(content.members.end(), page.rows.begin(), page.rows.end());
             formats_.restore(page.formats, directory_);
             content.formats = page.formats;
+            content.closings = page.closings;
             return;
         }
-        case codec::frame_kind::watermark:
-            return take(codec::decode<codec::watermark>(frame, limits_));
         case codec::frame_kind::transfer_begin: {
-            const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             if (has_ended_) {
-                return begin_interval(begin);
+                return;
             }
+            const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             target_.begin(begin);
+            content.vectors = target_.vectors();
             total_ = begin.objects;
             // A wrong count must not cost more memory than the snapshot, in which an object has at least 8 bytes.
             objects_.reserve(std::min(total_, raw_bytes_ / 8));
@@ -249,39 +206,22 @@ public:
             for (const codec::entry& each : view.entries()) {
                 expect_known(each.type);
             }
-            target_.take(view, *destination_, changed_);
+            target_.take(view, objects_, changed_);
             break;
         }
         case codec::frame_kind::transfer_part: {
             const auto part = codec::decode<codec::transfer_part>(frame, limits_);
             expect_known(part.part.type);
-            target_.take(part, *destination_, changed_, buffers_);
+            target_.take(part, objects_, changed_, buffers_);
             break;
         }
         case codec::frame_kind::transfer_end:
-            // The vector of an interval adds nothing to that of the objects.
-            content.has.merge(target_.finish(codec::decode<codec::transfer_end>(frame, limits_)));
+            static_cast<void>(target_.finish(codec::decode<codec::transfer_end>(frame, limits_)));
             has_ended_ = true;
             break;
-        case codec::frame_kind::batch: {
-            const auto view = codec::batch_view::read(frame.payload(), limits_);
-            for (const codec::entry& each : view.entries()) {
-                note_unsent_type(each.type);
-            }
-            return take_batch(frame, view.head(), true);
-        }
-        case codec::frame_kind::batch_part: {
-            const auto [head, part] = codec::decode<codec::batch_part>(frame, limits_);
-            note_unsent_type(part.type);
-            return take_batch(frame, head, part.offset + part.bytes.size() == part.total);
-        }
         case codec::frame_kind::behind:
             content.covered = from_wire(codec::decode<codec::behind>(frame, limits_).has);
-            content.is_complete = true;
-            if (has_retired_version_) {
-                // Peers would skip these changes. They get the objects instead.
-                content.unsent.clear();
-            }
+            content.is_complete = has_ended_;
             break;
         default:
             throw_error(errc::protocol_violation,
@@ -299,50 +239,6 @@ public:
     snapshot_content content;
 
 private:
-    void take(const codec::watermark& page) {
-        if (!std::exchange(continues_watermark_, page.has_more)) {
-            content.watermarks.emplace_back();
-        }
-        content.watermarks.back().merge(from_wire(page.has));
-    }
-
-    void begin_interval(const codec::transfer_begin& begin) {
-        if (begin.has.size() != 1) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("reading a snapshot: expected the deltas of one origin, found {}",
-                                    begin.has.size()));
-        }
-        const auto deltas = std::make_shared<object_store>(objects_.types(), objects_.self());
-        content.unsent.emplace_back(delta_interval{from_wire(begin.has.front().origin), begin.transfer,
-                                                   begin.has.front().number, deltas});
-        destination_ = deltas.get();
-        target_ = transfer_target(begin.transfer, link_id{}, {});
-        target_.begin(begin);
-    }
-
-    /// Collects the frames of a batch or a group. Drops the frames of an earlier one that has remained incomplete.
-    void take_batch(const codec::received_frame& frame, const codec::batch_head& head, bool ends_batch) {
-        const codec::vector_entry name{head.origin, std::max(head.last, head.group_last)};
-        if (std::exchange(batch_name_, name) != name) {
-            batch_ = {};
-        }
-        batch_.frames.push_back(frame.share());
-        batch_.bytes += frame.bytes().size();
-        if (ends_batch && head.last == name.number) {
-            content.unsent.emplace_back(std::exchange(batch_, {}));
-        }
-    }
-
-    void note_unsent_type(std::uint64_t id) {
-        if (objects_.types().find(id) != nullptr) {
-            return;
-        }
-        for (const auto& type : objects_.types().all()) {
-            const std::uint32_t retired = type->version() - (type->previous_id() != 0 ? 2 : 1);
-            has_retired_version_ = has_retired_version_ || type_id(type->name(), retired) == id;
-        }
-    }
-
     /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
@@ -363,15 +259,8 @@ private:
     crdt::buffer_allocator* buffers_;
     std::uint64_t raw_bytes_;
     transfer_target target_;
-    /// The store into which `target_` joins: first the node's own, and then that of each interval.
-    object_store* destination_ = &objects_;
     bool has_ended_ = false;
-    /// True if an unsent batch has an earlier version of a type, which this release no longer reads.
-    bool has_retired_version_ = false;
-    logged_batch batch_;
-    codec::vector_entry batch_name_{};
     std::uint64_t total_ = 0;
-    bool continues_watermark_ = false;
     std::vector<std::size_t> changed_;
 };
 

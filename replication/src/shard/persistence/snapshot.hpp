@@ -1,6 +1,6 @@
 // Snapshots: files with the state of all objects of a shard.
 //
-//   co_await write_snapshot(path, head, content, objects, limits, algorithm, until_durable);
+//   co_await write_snapshot(path, head, content, objects, marks, limits, algorithm, until_durable);
 //
 //   const std::optional<snapshot_head> head = co_await read_snapshot_head(path);
 //   if (head) {
@@ -14,8 +14,9 @@
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
 // head is complete, and never contains a change whose batch could be lost.
 //
-// The transfer is followed by the node's unsent changes (shard/rejoin/unsent_changes.hpp): batches as they were encoded,
-// and one further transfer for each delta interval. The id of such a transfer is the number of its first batch.
+// The vectors and the watermark are those of the start, so the node must drop no tombstones meanwhile. Any other watermark
+// that applies to an object is saved as tombstones in it. The `transfer_begin` is repeated after the objects, so that a
+// salvage finds the watermark even if the first block is damaged.
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>
@@ -29,7 +30,7 @@
 
 #include "base/batch_vector.hpp"
 #include "cluster/format_catalog.hpp"
-#include "shard/rejoin/unsent_changes.hpp"
+#include "shard/transfer/transfer_vectors.hpp"
 #include "storage/block_file.hpp"
 
 #include <cstddef>
@@ -41,21 +42,19 @@
 namespace phoenix::replication {
 
 struct snapshot_content {
-    /// The batches that the snapshot's objects contain completely.
-    batch_vector has;
+    /// `has` names the batches that the snapshot's objects contain completely.
+    transfer_vectors vectors;
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
     /// read_snapshot() also passes them to the catalog.
     std::vector<codec::data_format> formats;
-    /// The batches whose removals the node may have collected (shard/rejoin/watermarks.hpp).
-    std::vector<batch_vector> watermarks;
-    /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
+    /// A result of closing_ledger::save(), or empty.
+    std::vector<std::byte> closings;
+    /// A version vector that covers every change in the objects. It exceeds `vectors.has` if the objects changed while the
     /// snapshot was being written, or if they contain changes from batches that were not joined
     /// (uncovered_objects.hpp).
     batch_vector covered;
-    /// The changes in `has` that a majority of the members may lack. Of a batch, only the frames are restored.
-    std::vector<unsent_part> unsent;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
     bool is_complete = false;
 };
@@ -69,7 +68,8 @@ using snapshot_gate = std::function<net::task<batch_vector>()>;
 /// std::system_error, in which case the file's previous content may be lost.
 [[nodiscard]] net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head,
                                                       snapshot_content content, const object_store& objects,
-                                                      codec::limits limits, codec::compression algorithm,
+                                                      const watermarks& marks, codec::limits limits,
+                                                      codec::compression algorithm,
                                                       snapshot_gate until_durable);
 
 /// Size of a snapshot's head. The blocks follow it.

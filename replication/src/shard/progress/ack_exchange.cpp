@@ -462,12 +462,11 @@ bool ack_exchange::can_ask_for_times() const {
     const auto is_linked = [this](node_id node) {
         return around_.is_linked(node);
     };
-    return !objects_.is_time_provisional() &&
-           std::ranges::all_of(awaited_members(peers_, members_), is_linked);
+    return !objects_.is_time_provisional() && std::ranges::all_of(other_members(), is_linked);
 }
 
-bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause) {
-    if (!can_ask_for_times()) {
+bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause, bool is_for_overlap) {
+    if (is_for_overlap ? objects_.is_time_provisional() : !can_ask_for_times()) {
         return false;
     }
     if (now >= next_hurried_request_) {
@@ -522,7 +521,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     if (std::exchange(from.phase, message.phase) != message.phase) {
         update_dependence(from);
         if (message.phase != codec::node_phase::open) {
-            // A peer that stops or reloads waits until another node has reported all of its batches.
+            // A peer that stops waits until another node has reported all of its batches.
             schedule_on(from, now);
         }
     }
@@ -700,13 +699,38 @@ void ack_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
 
 std::uint64_t ack_exchange::settled_here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
-    return has_opened_ && !may_miss_members_ && !objects_.is_time_provisional()
+    return has_opened_ && unknown_members_ == 0 && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;
 }
 
 std::uint64_t ack_exchange::stable_time() const noexcept {
     return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::stable_us));
+}
+
+std::uint64_t ack_exchange::overlap_time() const {
+    if (!has_opened_ || objects_.is_time_provisional()) {
+        return 0;
+    }
+    const std::uint64_t now = objects_.wall_time();
+    std::vector<node_id> nodes = other_members();
+    nodes.push_back(members_.self());
+    std::vector<std::uint64_t> times(unknown_members_);
+    for (const node_id node : nodes) {
+        const auto row = members_.rows().find(node);
+        // Only the counted copies of a placed shard confirm writes (keyspace/shard_quorum.hpp).
+        if (!members_.is_cluster() && row != members_.rows().end() && row->second.standing.step % 4 == 0) {
+            continue;
+        }
+        // An emptied copy may have been part of the majority, and has forgotten that.
+        const bool is_emptied =
+            members_.is_cluster() && row != members_.rows().end() && row->second.may_lack_writes();
+        const known_peer* const known = peers_.find(node);
+        const std::uint64_t time = node == members_.self() ? now : known != nullptr ? known->joined_us : 0;
+        times.push_back(is_emptied ? 0 : std::min(time, now));
+    }
+    std::ranges::sort(times);
+    return times.empty() ? 0 : times[times.size() / 2];
 }
 
 void ack_exchange::check() const noexcept {

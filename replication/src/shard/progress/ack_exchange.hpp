@@ -170,8 +170,12 @@ public:
     void request_times(net::monotonic_time now);
 
     /// Makes stable_time() advance within two calls, even if no other member asks for times. Ignores calls within `pause`
-    /// of the last one. Returns false if asking is useless, since a member is not linked or the time is provisional.
-    [[nodiscard]] bool hurry_times(net::monotonic_time now, net::nanoseconds pause);
+    /// of the last one. Returns false if asking is useless, since the time is provisional or a member is not linked.
+    /// With `is_for_overlap`, the latter is no obstacle.
+    [[nodiscard]] bool hurry_times(net::monotonic_time now, net::nanoseconds pause, bool is_for_overlap);
+
+    /// False if a member is not linked, or the time is provisional.
+    [[nodiscard]] bool can_ask_for_times() const;
 
     // --- The phase of this node.
 
@@ -181,8 +185,10 @@ public:
     /// Sets codec::ack::empty_hops, which is reported to peers until the next call of set_phase().
     void set_empty_hops(std::uint32_t hops) noexcept;
 
-    /// While this is set, no time counts as settled.
-    void set_may_miss_members(bool may_miss) noexcept { may_miss_members_ = may_miss; }
+    /// Sets the number of further members that may exist. Unless it is 0, no time counts as settled.
+    void set_unknown_members(std::size_t count) noexcept { unknown_members_ = count; }
+
+    [[nodiscard]] bool has_unknown_members() const noexcept { return unknown_members_ > 0; }
 
     /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
     void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
@@ -259,15 +265,31 @@ public:
     /// Returns 0 if unknown, for example while a member restarts.
     [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
+    /// Returns a cluster time such that this node has all changes that a majority had then; 0 if unknown. It has heard
+    /// from copies that overlap every majority, and counts itself. So one of a pair needs no other.
+    [[nodiscard]] std::uint64_t overlap_time() const;
+
     /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
     /// have later changes, since this node records change numbers only about once a second.
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept {
         const known_peer* const known = peers_.find(peer);
-        // If one of the two nodes lacks a watermark of the other, copies of objects could bring removed data back.
-        const auto link = by_peer_.find(peer);
-        const bool is_apart =
-            link != by_peer_.end() && (link->second->lacks_watermark || link->second->has_further_watermark);
-        return known != nullptr && !is_apart ? history_.find(known->has.entries()) : 0;
+        // A peer that lacks the watermark would not learn of its removals from copies of objects.
+        return known != nullptr && has_watermark(peer) ? history_.find(known->has.entries()) : 0;
+    }
+
+    /// Sets the batches of this node's watermarks (shard/delta/watermarks.hpp).
+    void set_watermark(batch_vector batches) noexcept {
+        watermark_revision_ += batches != watermark_ ? 1U : 0U;
+        watermark_ = std::move(batches);
+    }
+
+    /// Increases whenever these batches change.
+    [[nodiscard]] std::uint64_t watermark_revision() const noexcept { return watermark_revision_; }
+
+    /// True if `peer` is known to have these batches.
+    [[nodiscard]] bool has_watermark(const crdt::replica_id& peer) const noexcept {
+        const known_peer* const known = peers_.find(peer);
+        return watermark_.empty() || (known != nullptr && watermark_.leq(known->has.entries()));
     }
 
     [[nodiscard]] change_history& history() noexcept { return history_; }
@@ -300,7 +322,6 @@ private:
     void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
     /// Adds the times of the nodes that report to the peer by themselves.
     void add_neighbour_times(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
-    [[nodiscard]] bool can_ask_for_times() const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_ack(const peer_link& from, const codec::ack& message);
@@ -332,6 +353,8 @@ private:
     neighbourhood around_;
     ack_guard guard_;
     change_history history_;
+    batch_vector watermark_;
+    std::uint64_t watermark_revision_ = 0;
     std::map<link_id, peer_link> links_;
     std::map<crdt::replica_id, peer_link*> by_peer_;
     link_agenda agenda_;
@@ -356,7 +379,7 @@ private:
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
     std::uint32_t empty_hops_ = 0;
-    bool may_miss_members_ = false;
+    std::size_t unknown_members_ = 0;
     net::monotonic_time next_time_request_{};
     net::monotonic_time next_hurried_request_{};
     std::function<bool()> expects_peers_ = [] {

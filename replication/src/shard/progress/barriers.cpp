@@ -4,7 +4,6 @@
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "shard/progress/ack_writer.hpp"
-#include "shard/progress/progress_queries.hpp"
 
 #include <algorithm>
 #include <tuple>
@@ -109,7 +108,6 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
     }
     const bool is_same_process = known != others_.end() && known->second.row.about == row.about;
     needs_seal_ = needs_seal_ || row.asks != (is_same_process ? known->second.row.asks : 0);
-    folds_heard_ += row.folds > (is_same_process ? known->second.row.folds : 0) ? 1 : 0;
     others_.insert_or_assign(node, accepted_row{std::move(row), now, is_relayed});
     for (auto& [id, link] : links_) {
         const crdt::replica_id& to = acks_.links().at(id).peer;
@@ -125,7 +123,7 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
 
 void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_state& link,
                          protocol_output& out) {
-    // The row of a former incarnation makes promises about a state that a reload may have dropped.
+    // The row of a former incarnation would be taken for an answer of this one.
     if (own_.about != to_wire(self_)) {
         link.unsent.erase(self_.node);
     }
@@ -155,23 +153,36 @@ bool barriers::is_current(const codec::identity& replica) const noexcept {
            (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
 }
 
-std::uint64_t barriers::answer_of(node_id node) const noexcept {
+const codec::barrier* barriers::find_row(node_id node) const noexcept {
     const auto known = others_.find(node);
-    // A node that has restarted may have lost the batches that it had when it answered.
-    if (known == others_.end() || !is_current(known->second.row.about)) {
+    const codec::barrier* const row = known != others_.end() ? &known->second.row
+                                      : node == self_.node   ? &own_
+                                                             : nullptr;
+    // A node that has restarted may have lost the batches that it had when it answered. A node with a later list may
+    // have sent data to a newcomer that this node does not wait for.
+    return row != nullptr && is_current(row->about) && row->list == acks_.members().number() ? row : nullptr;
+}
+
+const codec::barrier* barriers::find_row_if(const std::function<bool(const codec::barrier&)>& matches) const {
+    for (const auto& [node, known] : others_) {
+        if (matches(known.row) && find_row(node) != nullptr) {
+            return &known.row;
+        }
+    }
+    return nullptr;
+}
+
+std::uint64_t barriers::answer_of(node_id node) const noexcept {
+    const codec::barrier* const row = find_row(node);
+    if (row == nullptr) {
         return 0;
     }
-    // A node with a later list may have sent data to a newcomer that this node does not wait for.
-    if (known->second.row.list != acks_.members().number()) {
-        return 0;
-    }
-    const std::vector<codec::vector_entry>& answers = known->second.row.answers;
-    const auto own = std::ranges::find(answers, to_wire(self_), &codec::vector_entry::origin);
-    return own != answers.end() ? own->number : 0;
+    const auto own = std::ranges::find(row->answers, to_wire(self_), &codec::vector_entry::origin);
+    return own != row->answers.end() ? own->number : 0;
 }
 
 std::vector<node_id> barriers::participants() const {
-    std::vector<node_id> all = awaited_members(acks_.peers(), acks_.members());
+    std::vector<node_id> all = acks_.other_members();
     // A linked node can send its data here, whether it is listed or not.
     for (const auto& [id, link] : acks_.links()) {
         if (!acks_.members().is_listed(link.peer.node)) {
@@ -255,56 +266,13 @@ std::uint64_t barriers::view() const {
     return members.view_of(all);
 }
 
-node_id barriers::find_dissenter(std::uint64_t request) const {
-    const std::uint64_t own = view();
-    if (own == 0) {
-        return self_.node;
-    }
-    for (const node_id node : participants()) {
-        if (answer_of(node) < request || others_.at(node).row.view != own) {
-            return node;
-        }
-    }
-    return 0;
-}
-
-std::optional<std::vector<node_id>> barriers::find_unreachable(std::uint64_t request) const {
-    std::vector<node_id> answered;
-    std::vector<node_id> silent;
-    for (const node_id node : participants()) {
-        if (answer_of(node) >= request) {
-            answered.push_back(node);
-        } else if (acks_.neighbours().is_linked(node)) {
-            return std::nullopt;
-        } else {
-            silent.push_back(node);
-        }
-    }
-    const auto reaches_none = [&](node_id node) {
-        return std::ranges::includes(others_.at(node).row.unlinked, silent);
-    };
-    return std::ranges::all_of(answered, reaches_none) ? std::optional(silent) : std::nullopt;
-}
-
 codec::barrier barriers::seal() {
     needs_seal_ = false;
     sealed_list_ = acks_.members().number();
-    codec::barrier row{.about = to_wire(self_),
-                       .version = ++versions_,
-                       .asks = asked_,
-                       .folds = own_folds_,
-                       .list = sealed_list_,
-                       .view = view()};
+    codec::barrier row{.about = to_wire(self_), .version = ++versions_, .asks = asked_, .list = sealed_list_};
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});
-        }
-    }
-    // Three ids take the room of one answer.
-    const std::size_t room = 3 * (entries_per_frame(frames_) - row.answers.size());
-    for (const node_id node : participants()) {
-        if (!acks_.neighbours().is_linked(node) && row.unlinked.size() < room) {
-            row.unlinked.push_back(node);
         }
     }
     return row;

@@ -11,7 +11,7 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member, and an excluded one does not. With a Raft-managed member list, an answer
+// is linked to this node counts as a member. With a Raft-managed member list, an answer
 // counts only if it was given under the list that this node uses: a node with a later list may have sent data to a
 // newcomer that this node does not know.
 //
@@ -30,10 +30,11 @@
 #include "shard/progress/ack_exchange.hpp"
 
 #include <cstdint>
+#include <functional>
 #include <map>
-#include <optional>
 #include <set>
 #include <span>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -70,19 +71,22 @@ public:
     /// Returns 0 if the request has passed.
     [[nodiscard]] node_id find_blocker(std::uint64_t request) const;
 
-    /// Returns 0 if a request that has passed also shows that all other processes are *closed*: they have ended, and no
-    /// member can still get a write of theirs that this node lacks. Otherwise, returns a node that does not confirm it.
-    ///
-    /// Passing alone is not enough. A member may have answered while the last batch of a dead process was still on its
-    /// way over an old link, or while it knew of a member that this node does not know.
-    [[nodiscard]] node_id find_dissenter(std::uint64_t request) const;
-
     /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
     [[nodiscard]] std::uint64_t answer_of(node_id node) const noexcept;
 
-    /// Returns the participants that have not answered a request, once neither this node nor any node that has answered
-    /// is linked to one of them. Returns nothing until then.
-    [[nodiscard]] std::optional<std::vector<node_id>> find_unreachable(std::uint64_t request) const;
+    /// Returns the last accepted or published row of a node's current incarnation, if it was made under this node's
+    /// member list; otherwise null.
+    [[nodiscard]] const codec::barrier* find_row(node_id node) const noexcept;
+
+    /// Returns such a row of another node for which `matches` is true; null if there is none.
+    [[nodiscard]] const codec::barrier*
+    find_row_if(const std::function<bool(const codec::barrier&)>& matches) const;
+
+    /// A counter that increases whenever a row or a link has changed, or a request has passed.
+    [[nodiscard]] std::uint64_t changes() const noexcept { return changes_ + passed_; }
+
+    /// Returns the hash for codec::barrier::view; 0 while this process is a former incarnation, or is linked with one.
+    [[nodiscard]] std::uint64_t view() const;
 
     /// Returns the ids of the other nodes that must answer, in ascending order.
     [[nodiscard]] std::vector<node_id> participants() const;
@@ -90,16 +94,12 @@ public:
     /// True if this node has a lower id than all participants. It then does the work that only one node needs to do.
     [[nodiscard]] bool is_first_member() const;
 
-    /// Tells all nodes that this node has folded counters (shard/gc/counter_pruner.hpp).
-    void announce_fold() noexcept {
-        ++own_folds_;
-        ++folds_heard_;
-        needs_seal_ = true;
-        request_tick();
+    /// Makes this node publish a new row, without a request.
+    void request_seal() {
+        if (!std::exchange(needs_seal_, true)) {
+            request_tick();
+        }
     }
-
-    /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
-    [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
 
     /// True if there are requests or answers that seal() has not yet returned under the present member list.
     [[nodiscard]] bool needs_seal() const noexcept {
@@ -109,8 +109,7 @@ public:
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
     [[nodiscard]] codec::barrier seal();
 
-    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable,
-    /// unless garbage_collector::awaits_disk() skips that disk.
+    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable.
     void publish(codec::barrier row);
 
 private:
@@ -138,8 +137,6 @@ private:
     void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
     /// True unless a later incarnation of the node is known.
     [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
-    /// See codec::barrier::view.
-    [[nodiscard]] std::uint64_t view() const;
     void update_passed(net::monotonic_time now);
 
     const crdt::replica_id& self_;
@@ -156,8 +153,6 @@ private:
     std::uint64_t asked_ = 0;
     std::uint64_t awaited_ = 0;
     std::uint64_t versions_ = 0;
-    std::uint64_t own_folds_ = 0;
-    std::uint64_t folds_heard_ = 0;
     bool needs_seal_ = false;
     /// The number of the member list at the last seal().
     std::uint64_t sealed_list_ = 0;

@@ -17,18 +17,12 @@ void handover::link_down(const peer_link& link) {
     check();
 }
 
-void handover::leftovers_published() {
-    wanted_ = acks_.joined();
-    has_leftovers_ = false;
-    check();
-}
-
 bool handover::can_take_over(const ack_exchange& acks, const peer_link& link) {
     return link.phase != codec::node_phase::stopping && acks.peers().find(link.peer) != nullptr;
 }
 
 bool handover::is_delivered() const {
-    return !has_leftovers_ && std::ranges::any_of(acks_.links(), [&](const auto& each) {
+    return std::ranges::any_of(acks_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
         return link.has_acked && can_take_over(acks_, link) && acks_.is_complete(link) &&
                wanted_.leq(link.has);
@@ -45,8 +39,7 @@ void handover::add_holdings(const ack_exchange& acks, const peer_link& link, con
 
 std::uint64_t handover::undelivered() const {
     // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
-    return undelivered(acks_, wanted_, at_ended_, [](const peer_link&) { return true; }) +
-           (has_leftovers_ ? 1 : 0);
+    return undelivered(acks_, wanted_, at_ended_, [](const peer_link&) { return true; });
 }
 
 std::uint64_t handover::undelivered(const ack_exchange& acks, const batch_vector& wanted,
@@ -86,8 +79,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
 
 bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
     check();
-    return due_ <= now || (wanted_.empty() && !has_leftovers_) || is_delivered() ||
-           is_everybody_stopping(named);
+    return due_ <= now || wanted_.empty() || is_delivered() || is_everybody_stopping(named);
 }
 
 void handover::check() const noexcept {

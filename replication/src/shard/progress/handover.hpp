@@ -26,16 +26,9 @@ namespace phoenix::replication {
 class handover {
 public:
     /// `met` contains the nodes linked so far. `acks` must outlive this object. Precondition: no pending changes.
-    /// Set `has_leftovers` if some changes have yet to be put into batches (shard/rejoin/uncovered_objects.hpp).
     handover(const ack_exchange& acks, std::set<node_id> met, net::monotonic_time now,
-             net::nanoseconds at_most, bool has_leftovers = false)
-        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)),
-          has_leftovers_(has_leftovers) {}
-
-    [[nodiscard]] bool has_leftovers() const noexcept { return has_leftovers_; }
-
-    /// Adds the batches with the leftovers to the handover.
-    void leftovers_published();
+             net::nanoseconds at_most)
+        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)) {}
 
     /// Records that a link went down. If the peer was stopping, it is not expected to return.
     void link_down(const peer_link& link);
@@ -77,7 +70,6 @@ private:
     batch_vector at_ended_;
     batch_vector wanted_;
     net::monotonic_time due_;
-    bool has_leftovers_;
 };
 
 } // namespace phoenix::replication

@@ -119,19 +119,13 @@ bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool
     return true;
 }
 
-void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
+void life_cycle::stop(net::monotonic_time now) {
     if (phase() == node_phase::stopping) {
         return;
     }
     acks_.set_phase(node_phase::stopping);
-    stage_.emplace<handover>(acks_, met_, now, options_.handover_max, has_leftovers);
+    stage_.emplace<handover>(acks_, met_, now, options_.handover_max);
     check();
-}
-
-void life_cycle::leftovers_published() {
-    if (handover* const stopping = std::get_if<handover>(&stage_)) {
-        stopping->leftovers_published();
-    }
 }
 
 std::uint64_t life_cycle::undelivered() const {

@@ -70,16 +70,8 @@ public:
                  std::string_view unheard = {}, const std::function<bool()>& may_open = {},
                  std::string_view witnesses = {});
 
-    /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
-    /// yet to be put into batches (shard/rejoin/uncovered_objects.hpp), and call leftovers_published() once they are.
-    void stop(net::monotonic_time now, bool has_leftovers = false);
-
-    [[nodiscard]] bool awaits_leftovers() const noexcept {
-        const handover* const stopping = std::get_if<handover>(&stage_);
-        return stopping != nullptr && !is_over_ && stopping->has_leftovers();
-    }
-
-    void leftovers_published();
+    /// Begins the handover. Precondition: all changes that are to be handed over are in batches.
+    void stop(net::monotonic_time now);
 
     [[nodiscard]] codec::node_phase phase() const noexcept { return acks_.phase(); }
 

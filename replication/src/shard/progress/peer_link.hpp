@@ -69,11 +69,6 @@ struct peer_link {
 
     std::optional<joined_claim> claim;
 
-    /// `lacks_watermark` is true if the peer lacks a watermark (watermarks.hpp) of this node. `has_further_watermark`
-    /// is true if this node lacks a watermark of the peer.
-    bool lacks_watermark = false;
-    bool has_further_watermark = false;
-
     // --- Reports to the peer.
 
     /// True if the peer gets prompt reports of all batches. If the two nodes have different peers, one of them may need

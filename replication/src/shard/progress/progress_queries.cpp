@@ -10,12 +10,12 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Returns the lowest value among the other nodes that count. A node that has never reported has the value 0.
-template <class Counts, class Value>
-[[nodiscard]] std::uint64_t lowest_of(const peer_table& peers, const member_list& members, Counts counts,
+/// Returns the lowest value among the other members. A node that has never reported has the value 0.
+template <class Value>
+[[nodiscard]] std::uint64_t lowest_of(const peer_table& peers, const member_list& members,
                                       Value value) noexcept {
     const auto is_counted = [&](node_id node) {
-        return node != members.self() && std::invoke(counts, members, node);
+        return node != members.self() && members.is_listed(node);
     };
     const auto has_silent = [&](const auto& ascending) {
         auto next = peers.all().begin();
@@ -55,8 +55,7 @@ bool has_skipped_none(const member_list& members, node_id node, const type_regis
 
 std::uint64_t held_by_members(const peer_table& peers, const member_list& members,
                               const crdt::replica_id& origin) noexcept {
-    return lowest_of(peers, members, &member_list::is_listed,
-                     [&](const known_peer& each) { return each.has.at(origin); });
+    return lowest_of(peers, members, [&](const known_peer& each) { return each.has.at(origin); });
 }
 
 std::vector<node_id> other_members(const peer_table& peers, const member_list& members) {
@@ -69,33 +68,9 @@ std::vector<node_id> other_members(const peer_table& peers, const member_list& m
     return all;
 }
 
-std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members) {
-    std::vector<node_id> all = other_members(peers, members);
-    std::erase_if(all, [&](node_id node) { return std::ranges::binary_search(members.excluded(), node); });
-    return all;
-}
-
-std::uint64_t held_by_survivors(const peer_table& peers, const member_list& members,
-                                const crdt::replica_id& origin) {
-    if (!members.is_cluster()) {
-        return lowest_of(peers, members, &member_list::is_awaited,
-                         [&](const known_peer& each) { return each.has.at(origin); });
-    }
-    std::vector<std::uint64_t> numbers;
-    for (const node_id node : members.electorate()) {
-        if (const known_peer* const known = peers.find(node); node != members.self()) {
-            numbers.push_back(known != nullptr ? known->has.at(origin) : 0);
-        }
-    }
-    // The worst majority consists of the nodes that have the least.
-    std::ranges::sort(numbers);
-    const std::size_t best = members.electorate().size() / 2;
-    return best < numbers.size() ? numbers[best] : std::numeric_limits<std::uint64_t>::max();
-}
-
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                             std::uint64_t known_peer::* time) noexcept {
-    return lowest_of(peers, members, &member_list::is_awaited, time);
+    return lowest_of(peers, members, time);
 }
 
 } // namespace phoenix::replication

@@ -27,16 +27,7 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<node_id> other_members(const peer_table& peers, const member_list& members);
 
-/// Like other_members(), without the excluded members.
-[[nodiscard]] std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members);
-
-/// Returns the highest batch number of `origin` that every group which can go on without the local node is known to have
-/// on one of its nodes; `2^64 - 1` if there is no such group. In a cluster, these groups are the majorities. A placed
-/// shard can go on with any single copy that is not excluded, since the cluster may remove the nodes of all others.
-[[nodiscard]] std::uint64_t held_by_survivors(const peer_table& peers, const member_list& members,
-                                              const crdt::replica_id& origin);
-
-/// Returns the minimum of the field `time` over awaited_members(), or `2^64 - 1` if there are none. Returns 0 if this
+/// Returns the minimum of the field `time` over other_members(), or `2^64 - 1` if there are none. Returns 0 if this
 /// process has no ack of one of them, since that member may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                                           std::uint64_t known_peer::* time) noexcept;

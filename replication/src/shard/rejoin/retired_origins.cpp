@@ -4,8 +4,6 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "shard/delta/batch_frames.hpp"
-
 #include <fmt/format.h>
 
 #include <string>
@@ -50,7 +48,7 @@ bool retired_origins::retires_self(const batch_vector::entry& summary) const noe
 }
 
 bool retired_origins::contradicts(const batch_vector::entry& summary) const {
-    const batch_vector joined = unrepeated();
+    const batch_vector& joined = context_.joined.vector.entries();
     batch_vector covered = joined;
     covered.merge(uncovered_.covered_by());
     return joined.contradicts(summary) || covered.contradicts(summary);
@@ -84,7 +82,6 @@ void retired_origins::admit_summary(net::monotonic_time now, const peer_link& fr
                 "node {} has retired the incarnation of this process: expected one above {}, found {}",
                 from.peer.node, last.incarnation, self.incarnation));
     }
-    repeat_unsent(now, last);
     if (contradicts(summary)) {
         const std::string reason = fmt::format(
             "node {0} has retired the incarnations up to {1}: expected the same batches of them on node {2}, "
@@ -96,7 +93,7 @@ void retired_origins::admit_summary(net::monotonic_time now, const peer_link& fr
         }
         throw_error(errc::stale, reason);
     }
-    if (unrepeated().summarize(last) != 0) {
+    if (context_.joined.vector.entries().summarize(last) != 0) {
         adopt(now, summary);
     }
 }
@@ -113,60 +110,11 @@ void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& 
     batch_vector retired;
     retired.advance(summary.replica, summary.counter);
     context_.joined.log.erase_retired(retired);
-    sources_.shorten(summary);
     context_.kept_together.shorten(summary);
-    unsent_.restore_held(retired);
     // A subscriber of the summary's own origin still has to learn that it needs a transfer.
     std::erase_if(context_.subscribers,
                   [&](const auto& each) { return retired.at(each.first) == batch_vector::retired; });
     selector_.erase_retired();
-}
-
-batch_vector retired_origins::unrepeated() const {
-    batch_vector rest;
-    for (const auto& [origin, number] : context_.joined.vector.entries()) {
-        if (!repeated_.contains(origin) || batch_vector::is_summary(number)) {
-            rest.advance(origin, number);
-        }
-    }
-    return rest;
-}
-
-void retired_origins::repeat_unsent(net::monotonic_time now, const crdt::replica_id& last) {
-    if (context_.counters.batches_sent > 0 || context_.counters.transfers_sent > 0) {
-        return;
-    }
-    for (const auto& [origin, number] : made_) {
-        if (origin.node == last.node && origin <= last && !repeated_.contains(origin) &&
-            publish_batches(origin, number)) {
-            repetitions_.advance(context_.objects.self(), own_.close(now));
-            repeated_.insert(origin);
-        }
-    }
-}
-
-bool retired_origins::publish_batches(const crdt::replica_id& origin, std::uint64_t last) {
-    object_store& objects = context_.objects;
-    object_store deltas(objects.types(), objects.self());
-    for (std::uint64_t next = 1; next <= last;) {
-        const logged_batch* const batch = context_.joined.log.find(origin, next);
-        if (batch == nullptr) {
-            return false;
-        }
-        batch_joiner(deltas, context_.options.frames, context_.buffers, [](std::uint64_t /*type*/) {
-            return false;
-        }).join(*batch);
-        next = batch->last + 1;
-    }
-    for (std::size_t index = 0; index < deltas.indices(); ++index) {
-        const stored_object* const delta = deltas.table().find_at(index);
-        const stored_object* const object =
-            delta != nullptr ? objects.find_object(delta->type(), delta->key()) : nullptr;
-        if (object != nullptr) {
-            objects.publish(object->index(), *delta);
-        }
-    }
-    return true;
 }
 
 } // namespace phoenix::replication

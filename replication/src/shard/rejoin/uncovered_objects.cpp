@@ -4,18 +4,15 @@
 
 #include <algorithm>
 #include <functional>
-#include <memory>
 
 namespace phoenix::replication {
 
 std::vector<std::size_t>& uncovered_objects::changed_by(const peer_link& from) noexcept {
-    has_new_objects_ = true;
     return from.has.leq(context_.joined.vector.entries()) ? unnumbered_ : indices_;
 }
 
-void uncovered_objects::add(const std::vector<std::size_t>& indices) {
+void uncovered_objects::add(std::span<const std::size_t> indices) {
     indices_.insert(indices_.end(), indices.begin(), indices.end());
-    has_new_objects_ = has_new_objects_ || !indices.empty();
     // Removes duplicates: the same objects are added again whenever a peer repeats a malformed batch.
     if (indices_.size() > 2 * distinct_ + context_.options.batch_changes_max) {
         std::ranges::sort(indices_);
@@ -24,23 +21,20 @@ void uncovered_objects::add(const std::vector<std::size_t>& indices) {
     }
 }
 
+void uncovered_objects::add(std::size_t index, const batch_vector& has) {
+    add(std::span(&index, 1));
+    covered_by_.merge(has);
+}
+
 void uncovered_objects::cover_by(const batch_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
-    sources_.add_leftovers(has);
-    for (const auto& [origin, number] : has) {
-        if (has_new_objects_ && number > context_.joined.vector.at(origin) &&
-            !batch_vector::is_summary(number)) {
-            context_.members.add_uncovered(origin, number);
-        }
-    }
-    has_new_objects_ = false;
     if (publish_due_ == net::no_deadline) {
         publish_due_ = net::later(now, 3 * context_.options.stall_max);
     }
 }
 
 void uncovered_objects::stop_waiting(net::monotonic_time now) noexcept {
-    if (!indices_.empty() && waits_until_ <= now) {
+    if ((!indices_.empty() || context_.marks.has_kept()) && waits_until_ <= now) {
         publish_due_ = now;
         waits_until_ = net::later(now, 3 * context_.options.stall_max);
     }
@@ -50,7 +44,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = net::no_deadline;
-    if (!is_under_way && !unnumbered_.empty() && marks_.probe_staleness()) {
+    if (!is_under_way && !unnumbered_.empty()) {
         publish_some(unnumbered_);
         due = !unnumbered_.empty() ? now : due;
     }
@@ -59,7 +53,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
         return due;
     }
     if (covered_by_.leq(context_.joined.vector.entries())) {
-        drop();
+        drop(is_receiving);
         return due;
     }
     const bool is_coming = std::ranges::any_of(
@@ -70,10 +64,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     if (publish_due_ > now) {
         return std::min(due, publish_due_);
     }
-    if (!is_under_way && marks_.probe_staleness()) {
-        publish_some(is_receiving);
-    }
-    return due;
+    return !is_under_way && !publish_some(is_receiving) ? now : due;
 }
 
 bool uncovered_objects::publish_some(bool is_receiving) {
@@ -83,22 +74,22 @@ bool uncovered_objects::publish_some(bool is_receiving) {
         publish_some(indices_);
     }
     if (is_covered || indices_.empty()) {
-        drop();
+        drop(is_receiving);
     }
     return indices_.empty() && unnumbered_.empty();
 }
 
-void uncovered_objects::reset() {
-    drop();
-    unnumbered_.clear();
-    last_batch_ = {};
-}
-
-void uncovered_objects::drop() {
+void uncovered_objects::drop(bool is_receiving) {
+    // A kept watermark that has changed none of the remaining objects is as if it had never arrived.
+    if (!is_receiving && unnumbered_.empty()) {
+        context_.marks.drop_kept();
+    }
     indices_.clear();
     distinct_ = 0;
     covered_by_ = {};
-    publish_due_ = net::no_deadline;
+    if (is_receiving || !context_.marks.has_kept()) {
+        publish_due_ = net::no_deadline;
+    }
 }
 
 bool uncovered_objects::is_held_by(const peer_link& peer, bool is_fed_elsewhere) const {
@@ -133,13 +124,9 @@ std::size_t uncovered_objects::publish(std::size_t index) {
     if (found == nullptr) {
         return 0;
     }
-    const auto writers = marks_.writers_to_hand_over();
-    const std::unique_ptr<unpacked_object> part = writers ? found->part_of(*writers) : nullptr;
-    const stored_object& object = part ? *part : *found;
-    context_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state(crdt::large_strings::shared);
-    context_.objects.write_state(object, state);
-    context_.objects.publish(index, object);
+    context_.objects.write_state(*found, state);
+    context_.marks.publish(index);
     const crdt::replica_id& self = context_.objects.self();
     last_batch_ = {};
     last_batch_.advance(self, context_.joined.vector.at(self) + 1);

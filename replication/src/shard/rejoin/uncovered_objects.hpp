@@ -7,9 +7,8 @@
 // A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
 // changes belong to no batch, so this node publishes them at once.
 //
-// Publishing sends whole objects. If this node is stale (watermarks.hpp), they may contain data that the
-// others have removed and forgotten, and a batch cannot be taken back. So nothing is published until the node has a
-// peer, and knows whether it is stale. Not thread-safe.
+// Publishing sends whole objects, with their watermarks as tombstones (shard/delta/watermarks.hpp). Objects keep that of an
+// interrupted transfer until its batches have arrived, or until the changed objects are published. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -17,31 +16,32 @@
 #include "base/batch_vector.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/progress/peer_link.hpp"
-#include "shard/rejoin/watermarks.hpp"
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <vector>
 
 namespace phoenix::replication {
 
 class uncovered_objects {
 public:
-    uncovered_objects(delta_context& context, watermarks& marks, state_sources& sources) noexcept
-        : context_(context), marks_(marks), sources_(sources) {}
+    explicit uncovered_objects(delta_context& context) noexcept : context_(context) {}
 
     /// Returns a list of store indexes. The caller appends each object that a transfer from this peer has changed.
     [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from) noexcept;
 
-    void add(const std::vector<std::size_t>& indices);
+    void add(std::span<const std::size_t> indices);
+
+    /// Adds an object whose change is in these batches. Precondition: a call of cover_by() is pending, or will follow.
+    void add(std::size_t index, const batch_vector& has);
 
     [[nodiscard]] bool is_empty() const noexcept { return indices_.empty() && unnumbered_.empty(); }
 
     /// The batch with the most recently published objects, or the first such batch if the objects filled several.
     [[nodiscard]] const batch_vector& last_batch() const noexcept { return last_batch_; }
 
-    /// Records that the batches in `has` contain all changes of the tracked objects. Notes the missing batches in the
-    /// member list, since all nodes must consider them before they forget removals (shard/gc/tombstone_collector.hpp).
+    /// Records that the batches in `has` contain all changes of the tracked objects.
     void cover_by(const batch_vector& has, net::monotonic_time now);
 
     /// Makes serve() publish the objects without waiting for their batches. Has an effect at most once per timeout.
@@ -56,7 +56,6 @@ public:
     net::monotonic_time serve(net::monotonic_time now, bool is_receiving, bool is_under_way);
 
     /// Publishes some objects, unless batches with their changes have arrived. Returns true if no objects remain.
-    /// The caller must know whether this node is stale (watermarks::probe_staleness).
     bool publish_some(bool is_receiving);
 
     /// True if all changes of the tracked objects are in batches that the peer is known to have. Set `is_fed_elsewhere`
@@ -67,26 +66,19 @@ public:
     /// True if publishing is unnecessary, because a peer that is not stopping has all changes of the tracked objects.
     [[nodiscard]] bool is_elsewhere() const;
 
-    /// Stops tracking all objects. Call it after this node has dropped its state.
-    void reset();
-
 private:
     /// Removes objects from the end of `indices`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
     void publish_some(std::vector<std::size_t>& indices);
     /// Publishes an object. Returns the number of bytes published.
     std::size_t publish(std::size_t index);
-    void drop();
+    void drop(bool is_receiving);
     void check(bool is_receiving) const noexcept;
 
     delta_context& context_;
-    watermarks& marks_;
-    state_sources& sources_;
     std::vector<std::size_t> indices_;
     /// The size of `indices_` when duplicates were last removed.
     std::size_t distinct_ = 0;
-    /// True if objects have arrived since the last call of cover_by().
-    bool has_new_objects_ = false;
     batch_vector last_batch_;
     /// Batches that contain all changes of the objects in `indices_`.
     batch_vector covered_by_;

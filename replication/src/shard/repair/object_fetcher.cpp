@@ -53,6 +53,7 @@ constexpr std::size_t objects_a_request = 512;
 net::task<std::vector<object_fetcher::outcome>> object_fetcher::fetch_some(objects_call ask) {
     co_await check_memory();
     settled_ = host_.last_settled();
+    watermark_ = host_.shared_watermark();
     const codec::object_request request = next_request();
     const downloaded_objects received = co_await download_objects(ask, request);
 
@@ -64,7 +65,9 @@ net::task<std::vector<object_fetcher::outcome>> object_fetcher::fetch_some(objec
                 throw_error(errc::protocol_violation,
                             "expected the object that was requested, found another");
             }
-            if (received.slices.empty()) {
+            if (!may_join()) {
+                outcomes.push_back({{field_element(key_hash), field_element()}});
+            } else if (received.slices.empty()) {
                 outcomes.push_back(join(copy));
             } else {
                 const outcome joined = co_await join_slices(copy, received.slices);
@@ -195,7 +198,7 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
             wanted.why = purpose::exchange;
         } else {
             const stored_object* const own = find_replaceable();
-            result.is_repaired = own != nullptr && (is_corrupt || wanted.correct == copy.hash);
+            result.is_repaired = own != nullptr && may_join() && (is_corrupt || wanted.correct == copy.hash);
             if (result.is_repaired) {
                 const crdt::reclaimer::scope deferring(objects_.reclaimer());
                 const std::size_t index = own->index();
@@ -211,7 +214,7 @@ net::task<object_fetcher::outcome> object_fetcher::join_slices(const codec::obje
         co_await host_.pause();
         const crdt::reclaimer::scope deferring(objects_.reclaimer());
         assembly->add(read_slice(slices, offset));
-        result.is_repaired = offset == slices.size() && assembly->finish().has_value();
+        result.is_repaired = offset == slices.size() && may_join() && assembly->finish().has_value();
     }
     // The local copy may hold only tombstones, and the peer, which does not search, would never get them.
     result.needs_offer = wanted.why == purpose::exchange && is_known;

@@ -20,6 +20,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <unordered_set>
 #include <vector>
 
@@ -85,6 +86,12 @@ private:
                                                  const std::deque<std::byte>& slices);
     /// Stages the local copy into `replacement`, one slice in each turn. Returns true if that has added anything.
     [[nodiscard]] net::task<bool> lacks_local_changes(unpacked_object& replacement, std::uint64_t type);
+
+    /// False if the peer's copies may have data whose removal this node has forgotten.
+    [[nodiscard]] bool may_join() const noexcept {
+        return watermark_ && watermark_ == host_.shared_watermark();
+    }
+
     /// Returns the local copy; null if there is none, or if it has changed after `settled_`.
     [[nodiscard]] const stored_object* find_replaceable() const;
 
@@ -98,6 +105,8 @@ private:
     /// The peer's copies contain this node's changes up to this change number. An object with a later change must not
     /// be replaced by the peer's copy.
     std::uint64_t settled_ = 0;
+    /// The result of repair_host::shared_watermark() before the request. A transfer may bring another one meanwhile.
+    std::optional<std::uint64_t> watermark_;
 };
 
 } // namespace phoenix::replication

@@ -133,7 +133,7 @@ void peer_repair::compare_roots(const codec::state_digest& ours) {
         comparison_.set_incomparable();
     } else if (digest_->root == ours.root) {
         comparison_.end_search(ours.round, {});
-    } else if (!is_busy() && context_.objects.self().node < peer().node) {
+    } else if (!is_busy() && context_.objects.self().node < peer().node && link_.shared_watermark()) {
         search_ = planned_search{ours.round, next_part()};
         link_.notify();
     }

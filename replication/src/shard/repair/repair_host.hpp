@@ -5,6 +5,7 @@
 #include <phoenix/net/time.hpp>
 
 #include <cstdint>
+#include <optional>
 
 namespace phoenix::replication {
 
@@ -18,6 +19,10 @@ public:
 
     /// Returns the highest change number (object_store::changes) up to which the peer has all of this node's changes.
     [[nodiscard]] virtual std::uint64_t last_settled() const noexcept = 0;
+
+    /// Returns a number that changes with this node's watermark; nothing if the peer may lack that watermark. Its copies
+    /// could then have data whose removal this node has forgotten.
+    [[nodiscard]] virtual std::optional<std::uint64_t> shared_watermark() const noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -22,6 +22,11 @@ std::uint64_t repair_link::last_settled() const noexcept {
     return context_.others.last_change_at(peer_);
 }
 
+std::optional<std::uint64_t> repair_link::shared_watermark() const noexcept {
+    const ack_exchange& others = context_.others;
+    return others.has_watermark(peer_) ? std::optional(others.watermark_revision()) : std::nullopt;
+}
+
 net::task<> repair_link::supervise(net::task<> work) {
     try {
         co_await std::move(work);

@@ -4,8 +4,8 @@
 //   const auto reply = co_await link.call<codec::merkle_reply>(merkle_method, request);
 //
 // These coroutines wait only through their link. Each wait ends with the index up to date, or else throws
-// errc::canceled because the link has closed. A reload closes all links to members. So no task joins a copy that it has
-// requested before a reload, or while anti_entropy::is_busy() no longer counts it. Not thread-safe.
+// errc::canceled because the link has closed. So no task joins a copy that anti_entropy::is_busy() no longer
+// counts. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -82,6 +82,7 @@ public:
     [[nodiscard]] state_index& index() const noexcept { return index_->index; }
 
     [[nodiscard]] std::uint64_t last_settled() const noexcept override;
+    [[nodiscard]] std::optional<std::uint64_t> shared_watermark() const noexcept override;
 
     /// For clients and admin clients, which take no part in rounds: the next waits hash all changes made until now.
     void cover_present_changes() noexcept { changes_ = context_.objects.changes(); }

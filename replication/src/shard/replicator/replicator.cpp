@@ -85,7 +85,7 @@ void replicator::link_up(net::monotonic_time now, link_id link, const link_peer&
         reported.round_trip = peer.round_trip;
     }
     links_.emplace(std::piecewise_construct, std::tuple(link),
-                   std::forward_as_tuple(now, context_, reported, peer, rejoin_, interrupted_));
+                   std::forward_as_tuple(now, context_, reported, peer, interrupted_));
     sources_.link_up(now, reported);
     check();
 }
@@ -105,7 +105,6 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
         links_.erase(found);
         std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
     }
-    rejoin_.link_down(link);
     // If link_up() failed midway, `acks_` can have a link that is not in `links_`.
     acks_.link_down(now, link);
     check();
@@ -150,10 +149,6 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
         sources_.behind_received(link.peer);
         return incoming_.receive(now, link.peer, frame);
     case frame_kind::transfer_end:
-        if (const batch_vector* const brought = incoming_.find_vector(link.peer)) {
-            rejoin_.retired().admit(now, link.peer, *brought);
-        }
-        [[fallthrough]];
     case frame_kind::transfer_begin:
     case frame_kind::transfer_objects:
     case frame_kind::transfer_part:
@@ -231,6 +226,7 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void replicator::close_batch_if_due(net::monotonic_time now) {
+    wake_at(objects_.serve_loans(now));
     if (has_uncounted_lag()) {
         own_.close(now);
     }
@@ -304,10 +300,6 @@ void replicator::trim_log(net::monotonic_time now) {
         return;
     }
     next_trim_ = net::later(now, acks_.pace().round());
-    unsent_changes& unsent = rejoin_.unsent();
-    if (!unsent.empty() && !links_.empty()) [[unlikely]] {
-        unsent.trim();
-    }
     // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
     if (!objects_.skipped_types().empty()) {
         return;
@@ -315,17 +307,22 @@ void replicator::trim_log(net::monotonic_time now) {
     batch_vector held;
     joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
         if (held.at(origin) == 0) {
-            // A placed shard also waits for the disks of its other copies. But it keeps nothing for excluded members,
-            // since the logs of all shards together could fill the memory.
-            held.advance(origin, members().is_cluster() ? acks_.held_by_all(origin)
-                                                        : unsent.update_held().at(origin));
+            held.advance(origin, last_unneeded(origin));
         }
         return held.at(origin) >= number;
     });
-    // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
-    joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
-        return rejoin_.marks().covers(origin, number);
-    });
+}
+
+std::uint64_t replicator::last_unneeded(const crdt::replica_id& origin) const noexcept {
+    if (members().is_cluster()) {
+        return acks_.held_by_all(origin);
+    }
+    // A placed shard keeps nothing for absent members, since the logs of all shards together could fill the memory.
+    std::uint64_t held = joined_.vector.at(origin);
+    for (const auto& [id, link] : links_) {
+        held = std::min(held, link.peer.has.at(origin));
+    }
+    return held;
 }
 
 void replicator::set_log_limits(const delta_options& shares) {
@@ -391,10 +388,6 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
         if (!is_held && link.transfer.withdraw_for_blocks()) {
             return true;
         }
-        if (!is_held && !rejoin_.marks().probe_staleness()) {
-            link.sender.set_progress(now);
-            return false;
-        }
         const bool is_ready = is_held || rejoin_.uncovered().publish_some(incoming_.is_active());
         if (own_.is_open()) {
             own_.close(now);
@@ -451,9 +444,17 @@ bool replicator::has_uncounted_lag() const {
     return last == nullptr || objects_.pending_changes() * last->bytes >= last->changes * uncounted_bytes_max;
 }
 
+void replicator::close_origins(const crdt::dot_vector& ended) {
+    // A process that was replaced may still run, and its own dots go on rising.
+    for (const auto& [origin, counter] : ended) {
+        if (counter == crdt::dot_vector::closed && (origin.node != self().node || origin < self())) {
+            joined_.dots.advance(origin, counter);
+        }
+    }
+}
+
 void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
-    rejoin_.retired().end_incarnation();
     own_.begin_incarnation();
     objects_.set_self({objects_.self().node, incarnation});
     acks_.guard().reset_fenced();
@@ -482,13 +483,14 @@ void replicator::check() const noexcept {
                    links_.size(), acks_.links().size());
 }
 
-void replicator::restore_vector(const batch_vector& has) {
-    rejoin_.prepare_restore(has);
+void replicator::restore_vectors(const transfer_vectors& saved) {
     // A snapshot does not say which of its batches were atomic.
-    context_.kept_together.merge(has);
-    for (const auto& [origin, number] : has) {
+    context_.kept_together.merge(saved.has);
+    for (const auto& [origin, number] : saved.has) {
         joined_.vector.advance(origin, number);
     }
+    joined_.dots.merge(saved.dots);
+    context_.marks.raise(saved.mark);
 }
 
 void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
@@ -508,6 +510,7 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
         objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
     }
     batch_joiner joiner(objects_, limits, context_.buffers, std::move(was_unchecked));
+    joiner.apply(context_.marks, head);
     for (const codec::frame& each : frames) {
         joiner.join(each);
     }
@@ -518,27 +521,23 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
                              to_string(origin), joiner.dropped()),
                  {{"peer", origin.node}});
     }
-    // Peers would close the link on a batch that was made under higher limits. They get the objects instead.
-    if (head.first <= joined + 1 && (!joiner.dropped().empty() || !are_within(frames, options_.frames))) {
-        joined_.skip_log(origin, head.last);
-    } else if (head.first <= joined + 1) {
-        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
-                                nullptr, changed.size()});
-    } else {
+    if (head.first > joined + 1) {
         batch_vector whole;
         whole.advance(origin, head.last);
-        rejoin_.restore_leftovers(now, changed, whole);
+        return rejoin_.restore_leftovers(now, changed, whole);
     }
-}
-
-void replicator::restore_held(const batch_vector& held) {
-    rejoin_.unsent().restore_held(held);
-    rejoin_.unsent().trim();
+    // Peers would close the link on a batch that was made under higher limits. They get the objects instead.
+    if (!joiner.dropped().empty() || !are_within(frames, options_.frames)) {
+        joined_.skip_log(origin, head.last);
+    } else {
+        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
+                                nullptr, changed.size()});
+    }
+    joined_.add_dots(origin, head.last_dot, joiner.restored());
     // As in trim_log(). Otherwise, the recovery would fill the logs of all placed shards at once.
     if (!members().is_cluster() && objects_.skipped_types().empty()) {
-        joined_.log.trim(
-            options_.buffer_bytes_kept,
-            [&](const crdt::replica_id& origin, std::uint64_t number) { return held.at(origin) >= number; });
+        joined_.log.trim(options_.buffer_bytes_kept,
+                         [](const crdt::replica_id&, std::uint64_t) { return true; });
     }
 }
 
@@ -551,20 +550,6 @@ void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
             acks_.history().add(objects_.changes(), joined());
         }
     }
-}
-
-void replicator::drop_state() {
-    PHOENIX_ASSERT(links_.empty() && joined_.vector.at(self()) == 0,
-                   "a node drops its state before its new incarnation has links or batches", links_.size(),
-                   joined_.vector.at(self()));
-    objects_.drop_all();
-    rejoin_.drop_state();
-    joined_.vector.assign({});
-    joined_.log.clear();
-    context_.kept_together = {};
-    acks_.history() = {};
-    incoming_.reset();
-    interrupted_ = {};
 }
 
 } // namespace phoenix::replication

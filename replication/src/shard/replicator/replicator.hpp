@@ -56,9 +56,9 @@ class replicator final : public protocol, private rejoin_host {
 public:
     struct link_state {
         link_state(net::monotonic_time now, delta_context& context, peer_link& to, const link_peer& process,
-                   rejoiner& rejoin, transfer_progress& interrupted)
+                   transfer_progress& interrupted)
             : peer(to), sender(context, to, process.window_bytes, process.capabilities.types),
-              receiver(context, sender, to), transfer(context, rejoin, sender, to, interrupted),
+              receiver(context, sender, to), transfer(context, sender, to, interrupted),
               backlog(context, to, sender, transfer), lag(context, to, sender, now) {}
 
         peer_link& peer;
@@ -140,8 +140,31 @@ public:
     /// Adopts the limits of the log from `shares`.
     void set_log_limits(const delta_options& shares);
 
-    /// Sets a function that returns true while the node is short of memory.
-    void set_memory_check(std::function<bool()> is_short) noexcept { is_memory_short_ = std::move(is_short); }
+    // --- Watermarks (shard/delta/watermarks.hpp).
+
+    /// The dots that the batches in joined() have created, and all dots of the closed origins.
+    [[nodiscard]] const crdt::dot_vector& joined_dots() const noexcept { return joined_.dots; }
+
+    [[nodiscard]] const watermark& mark() const noexcept { return context_.marks.own(); }
+
+    [[nodiscard]] const watermarks& marks() const noexcept { return context_.marks; }
+
+    /// Must be called before tombstones are dropped. `raised` has the results of joined() and joined_dots() at one moment.
+    void raise_watermark(const watermark& raised) { context_.marks.raise(raised); }
+
+    /// Adds the closed entries of `ended` to joined_dots(). Precondition: no further batch of these origins can arrive.
+    void close_origins(const crdt::dot_vector& ended);
+
+    /// See batch_builder::announce_restored().
+    void announce_restored(net::monotonic_time now, const crdt::dot_vector& dots) {
+        own_.announce_restored(now, dots);
+    }
+
+    /// False while the store must neither drop tombstones nor erase objects, and the watermark must not rise. A transfer
+    /// has announced the watermark of its beginning, and kept watermarks refer to objects by their indices.
+    [[nodiscard]] bool may_forget() const noexcept {
+        return !is_transferring() && !context_.marks.has_kept();
+    }
 
     // --- Rare cases.
 
@@ -149,14 +172,16 @@ public:
 
     [[nodiscard]] const rejoiner& rejoin() const noexcept { return rejoin_; }
 
-    /// Drops all objects and batches. Preconditions: the node is stale, there are no links, and this
-    /// incarnation has written nothing.
-    void drop_state();
-
     // --- Recovery of a node's former state, before its first link.
 
     /// Records that the objects in the store contain all changes of these batches.
-    void restore_vector(const batch_vector& has);
+    void restore_vectors(const transfer_vectors& saved);
+
+    /// Takes the place of restore_vectors() if the store may lack objects. The objects for which `is_whole` returns true
+    /// keep the saved watermark. A call of rejoiner::restore_leftovers() for all objects must follow.
+    void salvage(const watermark& saved, const std::function<bool(const stored_object&)>& is_whole) {
+        context_.marks.keep(saved, is_whole);
+    }
 
     /// Joins a batch or an atomic batch that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
@@ -164,9 +189,6 @@ public:
     /// For the last two arguments, see logged_batch and batch_joiner.
     void restore_batch(net::monotonic_time now, std::vector<codec::frame> frames, bool is_stamp_refused,
                        std::function<bool(std::uint64_t)> was_unchecked);
-
-    /// Restores a result of unsent_changes::update_held(), and drops the batches that it makes unnecessary.
-    void restore_held(const batch_vector& held);
 
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
     /// object_store::changes() and joined() had before the first batch was restored. If a peer has the batches in
@@ -244,14 +266,12 @@ private:
     /// Adds the store's change count and joined() to the change_history, at most once a second.
     void note_changes(net::monotonic_time now);
     void trim_log(net::monotonic_time now);
+    /// Returns the number up to which no peer needs the logged batches of `origin`.
+    [[nodiscard]] std::uint64_t last_unneeded(const crdt::replica_id& origin) const noexcept;
     /// Does a step of the background work for large values.
     void serve_large_values(net::monotonic_time now);
 
-    [[nodiscard]] bool has_backlog() const override { return own_in_flight() == in_flight::backlog; }
-
-    [[nodiscard]] bool is_memory_short() const override { return is_memory_short_ && is_memory_short_(); }
-
-    [[nodiscard]] bool is_sending_transfer() const noexcept override;
+    [[nodiscard]] bool is_sending_transfer() const noexcept;
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
     [[nodiscard]] in_flight own_in_flight() const;
     template <class Visit>
@@ -274,7 +294,6 @@ private:
     source_selector sources_{context_};
     rejoiner rejoin_{context_, own_, sources_, *this};
     incoming_transfer incoming_{context_, rejoin_};
-    std::function<bool()> is_memory_short_;
     transfer_progress interrupted_;
     std::map<link_id, link_state> links_;
     /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.

@@ -368,12 +368,13 @@ void change_feed::replaced(const stored_object& object) noexcept {
     }
 }
 
-void change_feed::cleaned(const stored_object& object, cleanup_kind kind,
-                          const crdt::byte_source& stable) noexcept {
+void change_feed::cleaned(const stored_object& object, cleanup_kind kind, const crdt::byte_source& stable,
+                          const crdt::dot_vector& watermark) noexcept {
     if (find_followed(object) != nullptr) {
         close(object);
-        record(object,
-               [&](notification& open) { open.patch->then = {kind, to_rope(stable), objects_->self()}; });
+        record(object, [&](notification& open) {
+            open.patch->then = {kind, to_rope(stable), objects_->self(), watermark};
+        });
         close(object);
     }
 }

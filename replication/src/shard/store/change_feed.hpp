@@ -166,8 +166,8 @@ private:
     [[nodiscard]] bool watches(const stored_object& object) const noexcept override;
     [[nodiscard]] object_delta* delta_for(const stored_object& object) override;
     void replaced(const stored_object& object) noexcept override;
-    void cleaned(const stored_object& object, cleanup_kind kind,
-                 const crdt::byte_source& stable) noexcept override;
+    void cleaned(const stored_object& object, cleanup_kind kind, const crdt::byte_source& stable,
+                 const crdt::dot_vector& watermark) noexcept override;
 
     void observe();
     void stop_observing() noexcept;

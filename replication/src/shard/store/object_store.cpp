@@ -68,6 +68,13 @@ struct latest_version {
     crdt::byte_source bytes;
 };
 
+/// True if a node with this watermark, which does not have the object, has removed all of it.
+[[nodiscard]] bool is_forgotten(const unpacked_object& received, const crdt::dot_vector& watermark) {
+    const std::unique_ptr<unpacked_object> gone =
+        received.type().create(received.key())->forgotten(watermark, &received);
+    return gone != nullptr && gone->contains(received);
+}
+
 } // namespace
 
 void store_options::validate() const {
@@ -94,7 +101,6 @@ unpacked_object& object_store::find_or_create(const object_type& type, std::stri
 [[gnu::noinline]] unpacked_object& object_store::create(const object_type& type, std::string_view key) {
     unpacked_object& object = objects_.create(type, key);
     object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
-    object.start_above(used_);
     return begin_use(object);
 }
 
@@ -119,6 +125,7 @@ void object_store::expire_at(const object_type& type, std::string_view key, std:
     unpacked_object& object = begin_change(type, key, nullptr);
     const crdt::reclaimer::scope deferring(reclaimer_);
     const notification<unpacked_object> at_end{*this, object};
+    const crdt::dot_clock::scope writing(dots_);
     const bool is_recording = deadlines_.is_recording();
     const std::uint64_t before = is_recording ? object.deadline() : 0;
     object.expire_at(self_, time, delta_of(object));
@@ -138,11 +145,6 @@ void object_store::record_deadline(const stored_object& object, std::uint64_t be
         };
         deadlines_.record(object, deadline, {deadline_of, write});
     }
-}
-
-crdt::used_numbers object_store::start_of_packed(const stored_object& object) {
-    crdt::byte_reader in(packed_object::from(object).encoded_start());
-    return in.remaining() > 0 ? crdt::read_used_numbers(in) : crdt::used_numbers();
 }
 
 bool object_store::rewrite_locally(stored_object& object) {
@@ -168,10 +170,10 @@ bool object_store::rewrite_locally(stored_object& object) {
     }
     stored_object* changed = nullptr;
     if (found == nullptr) {
-        // Only an unpacked object can tell whether it is watched, and can start above the numbers of erased ones.
+        // Only an unpacked object can tell whether it is watched.
         const packed_contents contents{type, key, delta};
         if (working_set_->is_full() && working_set_->has_packed() && watcher_ == nullptr &&
-            used_ == crdt::used_numbers() && contents.fit_a_block() && plain->is_plain(delta)) {
+            contents.fit_a_block() && plain->is_plain(delta)) {
             changed = &objects_.create(contents);
         }
     } else if (can_rewrite(*found)) {
@@ -203,6 +205,10 @@ net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
 
 void object_store::set_packing_alert(std::function<void()> alert) noexcept {
     working_set_->set_alert(std::move(alert));
+}
+
+void object_store::alert() noexcept {
+    working_set_->alert();
 }
 
 const object_type* object_store::find_or_skip(std::uint64_t id) {
@@ -259,6 +265,20 @@ template <class Change>
     return &object;
 }
 
+template <class Join>
+bool object_store::join_counting_renewal(const unpacked_object& object, bool is_delta, Join&& join) {
+    const crdt::detail::deadlines* const deadlines = joined_dots_ != nullptr ? object.deadlines() : nullptr;
+    // The object is new or was removed, although a late write may have brought it back.
+    const bool had_no_deadline = deadlines != nullptr && deadlines->has_only_spares();
+    const bool has_changed = join();
+    // A whole state with data may be new to this node, and have been renewed in time.
+    if (had_no_deadline && (is_delta || object.shows_nothing()) &&
+        deadlines->has_renewal_after(*joined_dots_)) {
+        note_late_renewal();
+    }
+    return has_changed;
+}
+
 std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* changed) noexcept {
     if (changed == nullptr) {
         return std::nullopt;
@@ -288,8 +308,10 @@ std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* c
         }
     }
     return *change_from_bytes(found, type, key, [&](unpacked_object& object) {
-        object.join(delta, delta_of(object));
-        return true;
+        return join_counting_renewal(object, true, [&] {
+            object.join(delta, delta_of(object));
+            return true;
+        });
     });
 }
 
@@ -326,7 +348,12 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
 
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
                                               const crdt::byte_rope& delta) {
-    const std::optional<std::size_t> index = join_state(id, key, delta);
+    return join(id, key, delta, {});
+}
+
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              const crdt::byte_source& delta, const join_marks& marks) {
+    const std::optional<std::size_t> index = join_state(id, key, delta, marks);
     const object_type* const type = types_.find(id);
     if (index || type == nullptr) {
         return index;
@@ -337,7 +364,7 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
 }
 
 std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::string_view key,
-                                                    const crdt::byte_source& state) {
+                                                    const crdt::byte_source& state, const join_marks& marks) {
     const object_type* const type = find_or_skip(id);
     if (type == nullptr) [[unlikely]] {
         return std::nullopt;
@@ -345,14 +372,37 @@ std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::strin
     const latest_version latest(*type, id, state, versions_);
     note_version(*type, id);
     stored_object* const found = objects_.search(*type, key);
+    // The sender's watermark can remove nothing from a new object.
+    if (!marks.own.empty() || (marks.theirs != nullptr && found != nullptr)) {
+        std::vector<std::unique_ptr<unpacked_object>> parts;
+        parts.push_back(type->create(key));
+        parts.front()->join_if_new(latest.bytes, nullptr);
+        // A returning node may offer a million objects that were forgotten here. They must not take room again.
+        if (found == nullptr && is_forgotten(*parts.front(), *marks.own.front())) {
+            return std::nullopt;
+        }
+        return join_staged(id, std::move(parts), marks);
+    }
     if (found == nullptr && latest.bytes.rope == nullptr) {
         if (const stored_object* const created = join_packed(nullptr, *type, key, latest.bytes.base)) {
             return notify_elsewhere(created);
         }
     }
     return notify_elsewhere(change_from_bytes(found, *type, key, [&](unpacked_object& object) {
-        return object.join_if_new(latest.bytes, delta_of(object));
+        return join_counting_renewal(object, false,
+                                     [&] { return object.join_if_new(latest.bytes, delta_of(object)); });
     }));
+}
+
+bool object_store::sweep(std::size_t index, const crdt::dot_vector& theirs) {
+    const stored_object& object = objects_.at(index);
+    std::vector<std::unique_ptr<unpacked_object>> parts;
+    parts.push_back(object.type().create(object.key()));
+    // An object that loses nothing stays packed.
+    if (object.is_packed() && parts.front()->forgotten(theirs, object.clone().get()) == nullptr) {
+        return false;
+    }
+    return join_staged(object.type().id(), std::move(parts), {.theirs = &theirs}).has_value();
 }
 
 std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::span<const std::byte> state) {
@@ -379,8 +429,34 @@ bool object_store::stage(unpacked_object& copy, std::uint64_t id, const crdt::by
     return true;
 }
 
+std::unique_ptr<unpacked_object>
+object_store::find_forgotten(const unpacked_object& object,
+                             std::span<const std::unique_ptr<unpacked_object>> parts,
+                             const join_marks& marks) {
+    std::unique_ptr<unpacked_object> gone;
+    if (marks.theirs != nullptr) {
+        // Each part narrows the result, since only the dots that no part has seen were removed.
+        const unpacked_object* rest = &object;
+        for (std::size_t next = 0; next < parts.size() && rest != nullptr; ++next) {
+            gone = parts[next]->forgotten(*marks.theirs, rest);
+            rest = gone.get();
+        }
+    }
+    for (const crdt::dot_vector* const own : marks.own) {
+        for (const std::unique_ptr<unpacked_object>& part : parts) {
+            if (std::unique_ptr<unpacked_object> more = object.forgotten(*own, part.get()); gone == nullptr) {
+                gone = std::move(more);
+            } else if (more != nullptr) {
+                gone->absorb(*more, nullptr);
+            }
+        }
+    }
+    return gone;
+}
+
 std::optional<std::size_t> object_store::join_staged(std::uint64_t id,
-                                                     std::vector<std::unique_ptr<unpacked_object>> parts) {
+                                                     std::vector<std::unique_ptr<unpacked_object>> parts,
+                                                     const join_marks& marks) {
     const crdt::reclaimer::scope deferring(reclaimer_);
     // The parameter would outlive that scope.
     std::vector<std::unique_ptr<unpacked_object>> staged = std::move(parts);
@@ -390,12 +466,30 @@ std::optional<std::size_t> object_store::join_staged(std::uint64_t id,
     return notify_elsewhere(
         change_from_bytes(objects_.find(type, key), type, key, [&](unpacked_object& object) {
             bool has_changed = false;
-            object_delta* effect = nullptr;
-            for (std::unique_ptr<unpacked_object>& each : staged) {
-                if (const std::unique_ptr<unpacked_object> part = std::move(each); !object.contains(*part)) {
-                    effect = std::exchange(has_changed, true) ? effect : delta_of(object);
-                    object.absorb(*part, effect);
+            const bool is_gone_there =
+                marks.theirs != nullptr && !object.shows_nothing() &&
+                std::ranges::all_of(staged, [](const auto& part) { return part->shows_nothing(); });
+            // The tombstones come first, so that no forgotten dot is ever live, even if a later part throws. Those of
+            // the sender's watermark are dots that the object has seen, so they change it only by removing data.
+            if (std::unique_ptr<unpacked_object> gone = find_forgotten(object, staged, marks)) {
+                staged.insert(staged.begin(), std::move(gone));
+            }
+            join_counting_renewal(object, false, [&] {
+                object_delta* effect = nullptr;
+                for (std::unique_ptr<unpacked_object>& each : staged) {
+                    if (const std::unique_ptr<unpacked_object> part = std::move(each);
+                        !object.contains(*part)) {
+                        effect = std::exchange(has_changed, true) ? effect : delta_of(object);
+                        object.absorb(*part, effect);
+                    }
                 }
+                return has_changed;
+            });
+            // The others may never get this node's renewal, since it is tidied away if no data is left.
+            const crdt::detail::deadlines* const deadlines = object.deadlines();
+            if (is_gone_there && has_changed && deadlines != nullptr &&
+                deadlines->has_renewal_of(self_.node)) {
+                note_late_renewal();
             }
             return has_changed;
         }));
@@ -409,12 +503,13 @@ std::size_t object_store::restore(std::unique_ptr<unpacked_object> copy) {
         } catch (const crdt::decode_error&) {
             // The packed bytes are damaged.
             found = &working_set_->admit_for_overwrite(*old);
-            found->start_above(used_);
         }
     }
     return *notify_elsewhere(
         change_from_bytes(found, copy->type(), copy->key(), [&](unpacked_object& object) {
-            object.restore(*copy, self_.node != node_id(codec::client_node) ? &self_ : nullptr);
+            // The replaced state may have had higher dots, which other nodes take for removed.
+            dots_.close();
+            object.restore(*copy);
             note_replacement(object);
             return true;
         }));
@@ -443,6 +538,7 @@ void object_store::publish(std::size_t index, const stored_object& part) {
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
+    has_pending_states_ = true;
     if (part.is_packed()) {
         object.publish(*part.clone());
     } else {
@@ -461,7 +557,18 @@ void object_store::set_self(const crdt::replica_id& self) noexcept {
     PHOENIX_ASSERT(pending_.empty(), "pending changes are sent in the incarnation that made them",
                    pending_.size());
     self_ = self;
-    used_ = {};
+    dots_ = {.writer = self};
+    loans_ = {};
+}
+
+net::monotonic_time object_store::expire_loans(net::monotonic_time now) {
+    const net::monotonic_time due = loans_.expire(now);
+    if (pending_.empty() && loans_.is_announcement_due(dots_) && can_change(*lent_type_, {})) {
+        // A batch needs an entry, so this one gets an empty delta. No cell of a field has the empty key.
+        unpacked_object& object = begin_change(*lent_type_, {}, nullptr);
+        note_removal(object, object.shows_nothing());
+    }
+    return due;
 }
 
 void object_store::freeze(errc why) noexcept {
@@ -480,16 +587,6 @@ void object_store::set_unread(bool is_unread) noexcept {
     update_restriction();
 }
 
-void object_store::set_reloading(bool is_reloading) noexcept {
-    is_reloading_ = is_reloading;
-    update_restriction();
-}
-
-void object_store::set_absence_error(std::string reason) noexcept {
-    absence_error_ = std::move(reason);
-    update_restriction();
-}
-
 void object_store::set_disk_full(bool is_full) noexcept {
     is_disk_full_ = is_full;
     update_restriction();
@@ -504,12 +601,16 @@ void object_store::update_restriction() noexcept {
     is_restricted_ = !accepts_changes() || is_disk_full_ || versions_.is_any_limited();
 }
 
+std::string object_store::describe_full_memory() const {
+    const std::string obstacle = memory_obstacle();
+    return fmt::format(
+        "the objects of node {} exceed {} bytes, their share of node_options::memory_max: free memory "
+        "with remove() or shrink(), or raise the limit{}{}",
+        self_.node, exceeded_share_, obstacle.empty() ? "" : ". ", obstacle);
+}
+
 void object_store::refuse_growth() const {
-    throw_error(
-        errc::memory_full,
-        fmt::format("changing an object: the objects of node {} exceed {} bytes, their share of "
-                    "node_options::memory_max: free memory with remove() or shrink(), or raise the limit",
-                    self_.node, exceeded_share_));
+    throw_error(errc::memory_full, "changing an object: " + describe_full_memory());
 }
 
 [[gnu::cold]] void object_store::refuse_early_call() const {
@@ -531,6 +632,10 @@ void object_store::check_change(const object_type& type, std::string_view key) c
         throw_error(errc::stopping,
                     "changing an object: " + node + " is stopping, send your changes to another node");
     }
+    if (frozen_by_ == errc::stale) {
+        throw_error(errc::stale, "changing an object: the members refuse " + node +
+                                     ", whose data is outdated: restart it with an empty directory");
+    }
     if (frozen_by_ == errc::banned) {
         throw_error(errc::banned, "changing an object: " + node +
                                       " was removed for good: restart it with an empty directory");
@@ -538,14 +643,6 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     if (is_frozen()) {
         throw_error(errc::fenced, "changing an object: another process with the id of " + node +
                                       " has started later, so this process accepts no more changes");
-    }
-    if (is_reloading_) {
-        throw_error(errc::reloading,
-                    "changing an object: " + node +
-                        " was away for too long, and hands over its changes before it loads again");
-    }
-    if (!absence_error_.empty()) {
-        throw_error(errc::members_absent, "changing an object: " + absence_error_);
     }
     if (is_disk_full_ && type.kept() != durability::memory) {
         throw_error(errc::storage_full,
@@ -694,6 +791,7 @@ void object_store::sweep_pending() noexcept {
     std::erase_if(pending_, [this](std::uint32_t each) { return !objects_.at(each).is_pending(); });
     pending_changes_ = pending_.size();
     is_kept_together_ = is_kept_together_ && !pending_.empty();
+    has_pending_states_ = has_pending_states_ && !pending_.empty();
 }
 
 template <class Write>
@@ -703,6 +801,7 @@ bool object_store::write_invisibly(std::size_t index, Write&& write) {
         return false;
     }
     reserve_pending();
+    const crdt::dot_clock::scope writing(dots_);
     if (!write(object)) {
         return false;
     }
@@ -712,10 +811,10 @@ bool object_store::write_invisibly(std::size_t index, Write&& write) {
     return true;
 }
 
-bool object_store::fold(std::size_t index, fold_step step) {
+bool object_store::fold(std::size_t index, const crdt::dot_vector& ended) {
     // The previous version of a type may be unable to represent folded counters.
     return write_invisibly(index, [&](unpacked_object& object) {
-        return is_current_everywhere(object.type()) && object.fold(self_, step, delta_of(object));
+        return is_current_everywhere(object.type()) && object.fold(self_, ended, delta_of(object));
     });
 }
 
@@ -737,17 +836,9 @@ std::vector<crdt::held_rights> object_store::find_rights(std::size_t index) cons
     return found;
 }
 
-bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
-    const bool has_written = write_invisibly(
-        index, [&](unpacked_object& object) { return object.retire(self_, stable, delta_of(object)); });
-    // A sequence now shows the elements that had waited for collected parents.
-    if (const stored_object& object = objects_.at(index);
-        has_written && object.type().keeps_tombstones() && !object.is_removed()) {
-        for (change_observer* const each : observers_) {
-            each->changed_locally(object);
-        }
-    }
-    return has_written;
+bool object_store::tidy(std::size_t index) {
+    return write_invisibly(index,
+                           [&](unpacked_object& object) { return object.tidy(self_, delta_of(object)); });
 }
 
 void object_store::remove(std::size_t index) {
@@ -757,18 +848,46 @@ void object_store::remove(std::size_t index) {
     note_change(object);
     const crdt::reclaimer::scope deferring(reclaimer_);
     const notification<unpacked_object> at_end{*this, object};
+    const crdt::dot_clock::scope writing(dots_);
     object.remove_all(self_, delta_of(object));
 }
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    // A collection may be a write. Without its delta, this node would differ from the others.
+    if (object.type().needs_closings() && object.has_garbage() && !can_change(object.type(), object.key())) {
+        return false;
+    }
     const crdt::reclaimer::scope deferring(reclaimer_);
-    const bool is_bottom = object.collect(stable, self_);
+    const crdt::dot_clock::scope writing(dots_);
+    reserve_pending();
+    const bool is_bottom = object.collect(stable, self_, delta_of(object));
+    if (object.has_pending_delta() && !object.is_pending_) {
+        note_pending(object);
+        note_change(object);
+        note_removal(object, object.shows_nothing());
+    }
     if (is_watched(object)) {
         watcher_->cleaned(object, cleanup_kind::collect, stable);
     }
+    return finish_collection(object, is_bottom, stable);
+}
+
+bool object_store::forget(std::size_t index, const crdt::dot_vector& watermark,
+                          const crdt::byte_source& earlier) {
+    unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    const bool is_bottom = object.forget(earlier, watermark);
+    if (is_watched(object)) {
+        watcher_->cleaned(object, cleanup_kind::forget, earlier, watermark);
+    }
+    return finish_collection(object, is_bottom, earlier);
+}
+
+bool object_store::finish_collection(unpacked_object& object, bool is_bottom,
+                                     const crdt::byte_source& earlier) {
     undo_.erase(object);
-    if (!stable.empty()) {
+    if (!earlier.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
             // The object held only tombstones, and its type is not removable. Mark it, so that the collector erases it.
@@ -780,10 +899,6 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     if (!is_bottom || object.is_pending_) {
         return false;
     }
-    crdt::used_numbers used = object.start();
-    // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
-    used.dots = used.dots <= crdt::detail::max_counter / 2 ? used.dots : 0;
-    used_.raise(used);
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);
     }
@@ -857,25 +972,6 @@ bool object_store::dismantle_some(std::size_t& next) {
         }
     }
     return true;
-}
-
-void object_store::drop_all() {
-    const crdt::reclaimer::scope deferring(reclaimer_);
-    PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());
-    for (std::size_t index = 0; index < objects_.indices(); ++index) {
-        if (stored_object* const found = objects_.find_at(index)) {
-            const bool was_packed = found->is_packed();
-            unpacked_object* const object = &working_set_->admit_for_overwrite(*found);
-            object->drop();
-            note_replacement(*object);
-            note_change(*object);
-            note_removal(*object, true);
-            notify_elsewhere(object);
-            if (was_packed) {
-                working_set_->evict(*object);
-            }
-        }
-    }
 }
 
 } // namespace phoenix::replication

@@ -192,8 +192,7 @@ stored_object& object_table::rewrite(stored_object& packed, std::span<const std:
         abandoned_.reserve(2 * abandoned_.size() + 1);
     }
     handle& place = handle_of(packed.index());
-    const handle block = packed_object::write(
-        slabs_, place, {packed.type(), packed.key(), state, packed_object::from(packed).encoded_start()});
+    const handle block = packed_object::write(slabs_, place, {packed.type(), packed.key(), state});
     if (block == place) {
         return packed;
     }

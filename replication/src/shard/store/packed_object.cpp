@@ -122,10 +122,8 @@ object_slabs::handle packed_object::write(object_slabs& slabs, object_slabs::han
     const std::span<const std::byte> rest =
         shortened.empty() ? state.subspan(wanted.prefix_bytes) : shortened;
     const bool has_deadline = contents.deadline != UINT64_MAX;
-    const bool has_start = !contents.start.empty();
     const std::size_t bytes = sizeof(packed_object) + contents.key.size() +
-                              (has_deadline ? sizeof contents.deadline : 0) +
-                              (has_start ? 1 + contents.start.size() : 0) + rest.size();
+                              (has_deadline ? sizeof contents.deadline : 0) + rest.size();
     const bool fits_old = has_old_prefix() && bytes <= old_kind->block_bytes &&
                           old_kind->block_bytes - bytes <= spare_bytes_max;
     wanted.block_bytes = fits_old ? old_kind->block_bytes : block_bytes_for(bytes);
@@ -135,7 +133,6 @@ object_slabs::handle packed_object::write(object_slabs& slabs, object_slabs::han
     header.has_garbage_ = contents.has_garbage;
     header.can_expire_ = contents.can_expire;
     header.has_deadline_ = has_deadline;
-    header.has_start_ = has_start;
     header.has_repeats_ = !shortened.empty();
     header.key_bytes_ = static_cast<std::uint8_t>(contents.key.size());
     header.spare_bytes_ = static_cast<std::uint32_t>(wanted.block_bytes - bytes) & 0xfU;
@@ -148,18 +145,8 @@ object_slabs::handle packed_object::write(object_slabs& slabs, object_slabs::han
         std::memcpy(next, &contents.deadline, sizeof contents.deadline);
         next += sizeof contents.deadline;
     }
-    if (has_start) {
-        *next++ = static_cast<std::byte>(contents.start.size());
-        std::memmove(next, contents.start.data(), contents.start.size());
-        next += contents.start.size();
-    }
     std::copy(rest.data(), rest.data() + rest.size(), next);
     return block;
-}
-
-std::span<const std::byte> packed_object::encoded_start() const noexcept {
-    const std::byte* const begin = after_key() + (has_deadline_ ? sizeof(std::uint64_t) : 0);
-    return has_start_ ? std::span(begin + 1, std::to_integer<std::size_t>(*begin)) : std::span(begin, begin);
 }
 
 // --- The functions of both forms.
@@ -176,8 +163,8 @@ void stored_object::copy_entry(const stored_object& original) noexcept {
 
 std::span<const std::byte> stored_object::encoded_state(state_buffer& room) const noexcept {
     const packed_kind& shared = kind();
-    const std::span<const std::byte> start = packed_object::from(*this).encoded_start();
-    const std::byte* const begin = start.data() + start.size();
+    const std::byte* const begin =
+        packed_object::from(*this).after_key() + (has_deadline_ ? sizeof(std::uint64_t) : 0);
     const std::byte* const end = reinterpret_cast<const std::byte*>(this) + shared.block_bytes - spare_bytes_;
     std::span<const std::byte> stored(std::min(begin, end), end);
     std::memcpy(room.data(), shared.prefix.data(), shared.prefix.size());
@@ -200,7 +187,7 @@ std::unique_ptr<unpacked_object> stored_object::clone() const {
     }
     std::unique_ptr<unpacked_object> made = type().create(key());
     state_buffer room;
-    made->read_packed(encoded_state(room), packed_object::from(*this).encoded_start());
+    made->read_packed(encoded_state(room));
     return made;
 }
 
@@ -260,14 +247,6 @@ void stored_object::write_pending(crdt::byte_writer& out) const {
 
 bool stored_object::has_garbage() const {
     return is_packed() ? has_garbage_ != 0 : unpacked().has_garbage();
-}
-
-bool stored_object::has_writes_of(const crdt::replica_id& writer) const {
-    return is_packed() ? clone()->has_writes_of(writer) : unpacked().has_writes_of(writer);
-}
-
-std::unique_ptr<unpacked_object> stored_object::part_of(std::span<const crdt::replica_id> writers) const {
-    return is_packed() ? clone()->part_of(writers) : unpacked().part_of(writers);
 }
 
 std::uint64_t stored_object::packed_deadline() const noexcept {

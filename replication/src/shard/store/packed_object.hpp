@@ -4,8 +4,8 @@
 //   slabs.at(block).write_state(out);                           // copies bytes
 //   auto again = slabs.at(block).clone();                       // a typed_object
 //
-// The header is followed by the key, the deadline if there is one, and the local numbers (crdt::write_start) if there
-// are any. One byte with their size precedes these numbers. The state takes the rest, except for the spare bytes.
+// The header is followed by the key, and the deadline if there is one. The state takes the rest, except for the spare
+// bytes.
 //
 // Most of a small state consists of incarnations and timestamps, which are varints of eight bytes. They are called
 // words here. If the first word is near the beginning, the state up to the byte after it is the prefix of the
@@ -29,12 +29,9 @@ namespace phoenix::replication {
 
 /// The contents of a block. The defaults describe a plain state.
 struct packed_contents {
-    static constexpr std::size_t start_bytes_max = 255;
-
     const object_type& type;
     std::string_view key;
     std::span<const std::byte> state;
-    std::span<const std::byte> start = {};
     std::uint64_t deadline = UINT64_MAX;
     bool has_garbage = false;
     /// Also set for a type that implements expiry by itself, and thus has no deadline here.
@@ -42,7 +39,7 @@ struct packed_contents {
 
     [[nodiscard]] bool fit_a_block() const noexcept {
         return state.size() <= stored_object::packed_bytes_max &&
-               key.size() <= stored_object::packed_key_bytes_max && start.size() <= start_bytes_max;
+               key.size() <= stored_object::packed_key_bytes_max;
     }
 };
 
@@ -54,12 +51,9 @@ public:
     }
 
     /// Writes the contents into the block `old` if they fit it, and otherwise into a new one, which has no entry yet.
-    /// `old` may be 0. The key and the start may lie in that block. Throws std::bad_alloc before any change.
+    /// `old` may be 0. The key may lie in that block. Throws std::bad_alloc before any change.
     [[nodiscard]] static object_slabs::handle write(object_slabs& slabs, object_slabs::handle old,
                                                     const packed_contents& contents);
-
-    /// The output of unpacked_object::write_start(); empty if all numbers are 0. The state begins at its end.
-    [[nodiscard]] std::span<const std::byte> encoded_start() const noexcept;
 
 private:
     friend class stored_object;

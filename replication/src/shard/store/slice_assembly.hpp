@@ -40,14 +40,15 @@ public:
         return type == type_ && key == key_;
     }
 
-    /// Skips an unknown type, as object_store::join_state() does. Throws crdt::decode_error.
-    void add(const crdt::byte_source& slice) {
+    /// Skips an unknown type, as object_store::join_state() does. Throws crdt::decode_error. Set `keeps_known` if
+    /// finish() may get the sender's watermark, under which the dots of a dropped slice would count as removed.
+    void add(const crdt::byte_source& slice, bool keeps_known = false) {
         const object_type* const type = objects_.types().find(type_);
         if (type == nullptr) {
             return objects_.skip_type(type_);
         }
         const stored_object* const own = objects_.find_object(*type, key_);
-        const bool is_large = own != nullptr && own->is_large(crdt::slice_purpose::transfer);
+        const bool is_large = !keeps_known && own != nullptr && own->is_large(crdt::slice_purpose::transfer);
         if (parts_.empty() || (is_large && last_part_bytes_ > 0)) {
             parts_.push_back(type->create(key_));
             last_part_bytes_ = 0;
@@ -61,8 +62,8 @@ public:
     }
 
     /// Returns the object's index if the slices contained anything new. Must be the last call.
-    std::optional<std::size_t> finish() {
-        return !parts_.empty() ? objects_.join_staged(type_, std::move(parts_)) : std::nullopt;
+    std::optional<std::size_t> finish(const join_marks& marks = {}) {
+        return !parts_.empty() ? objects_.join_staged(type_, std::move(parts_), marks) : std::nullopt;
     }
 
 private:

@@ -60,7 +60,7 @@ unpacked_object& working_set::admit(stored_object& object) {
         crdt::byte_writer delta;
         object.write_pending(delta);
         const std::unique_ptr<unpacked_object> change = object.type().create({});
-        change->read_packed(delta.bytes(), {});
+        change->read_packed(delta.bytes());
         unpacked->publish(*change);
     }
     if (const std::size_t packed_bytes = object.block_bytes(); packed_bytes > place_bytes / 4) {
@@ -144,7 +144,7 @@ const stored_object* working_set::pack_if_small(unpacked_object& object) {
         origin != nullptr && origin->changed() == object.changed() && !object.is_cleaned_) {
         return &table_.pack(object, nullptr);
     }
-    if (!object.is_packable() || (object.rejected_change_ == object.changed() && !object.is_cleaned_)) {
+    if (object.has_pending_delta() || (object.rejected_change_ == object.changed() && !object.is_cleaned_)) {
         return nullptr;
     }
     const std::size_t before = object.is_removed() ? 0 : object.rejected_bytes_;
@@ -161,17 +161,12 @@ const stored_object* working_set::pack_if_small(unpacked_object& object) {
         return nullptr;
     }
     object.write_state(buffer_);
-    const std::size_t state_bytes = buffer_.size();
-    if (state_bytes > stored_object::packed_bytes_max || !buffer_.is_flat()) {
+    if (buffer_.size() > stored_object::packed_bytes_max || !buffer_.is_flat()) {
         return nullptr;
-    }
-    if (object.start() != crdt::used_numbers()) {
-        buffer_.write_flat([&] { object.write_start(buffer_); });
     }
     const packed_contents contents{.type = object.type(),
                                    .key = object.key(),
-                                   .state = buffer_.bytes().first(state_bytes),
-                                   .start = buffer_.bytes().subspan(state_bytes),
+                                   .state = buffer_.bytes(),
                                    .deadline = object.deadline(),
                                    .has_garbage = object.has_garbage(),
                                    .can_expire = object.is_expired(UINT64_MAX - 1)};

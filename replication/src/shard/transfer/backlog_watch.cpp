@@ -49,7 +49,7 @@ net::monotonic_time backlog_watch::serve(net::monotonic_time now) {
 }
 
 bool backlog_watch::can_transfer() const {
-    return !to_.lacks_watermark && !to_.has_further_watermark && sender_.readable().empty() &&
+    return context_.marks.own().batches.leq(to_.has) && sender_.readable().empty() &&
            context_.objects.skipped_types().empty();
 }
 

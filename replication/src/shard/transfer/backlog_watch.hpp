@@ -44,7 +44,7 @@ private:
         std::optional<crdt::slice_cursor> slices = {};
     };
 
-    /// False if a transfer could lose something that the batches carry, or if the peer would refuse it.
+    /// False if a transfer could lose something that the batches carry, or would have to include all objects.
     [[nodiscard]] bool can_transfer() const;
     /// The size of all logged batches that the peer lacks. A transfer also replaces those that other nodes would send.
     [[nodiscard]] std::uint64_t missing_bytes() const;

@@ -7,13 +7,17 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
 namespace {
+
+constexpr net::nanoseconds between_incomplete_warnings = std::chrono::minutes(10);
 
 [[nodiscard]] std::string explain_sync_failure(errc code, node_id peer, std::uint64_t received) {
     const std::string objects = fmt::format("{} object{}", received, received == 1 ? "" : "s");
@@ -26,9 +30,6 @@ namespace {
         return fmt::format(
             "expected node {} to be open, found it starting or stopping: retry, or choose another peer",
             peer);
-    case errc::stale:
-        return fmt::format(
-            "this node or node {} lacks removals that were collected: retry when both have caught up", peer);
     case errc::incomplete:
         return fmt::format("expected all data from node {}, found that it cannot supply some: check the "
                            "limits and types of both nodes, or choose another peer",
@@ -79,6 +80,17 @@ void incoming_transfer::receive_behind(const peer_link& from, const codec::recei
 }
 
 net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
+    if (last_frame_) {
+        const peer_link& from = context_.acks.links().at(target_->from());
+        try {
+            sweep(now, from);
+        } catch (const std::system_error& e) {
+            context_.out.fail(from.id, e.what());
+            end(now, from.has);
+        }
+        // Nothing else causes the next tick, in which the sweep goes on, or its result is noticed.
+        return now;
+    }
     if (target_) {
         const net::monotonic_time stalled = net::later(target_->progress, context_.options.stall_max);
         if (stalled > now) {
@@ -113,18 +125,6 @@ std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from)
     if (!from.has_acked) {
         return errc::not_ready;
     }
-    // A peer that lacks a watermark may hold removed data, and this node no longer has the removals. If this node lacks
-    // a watermark, it must first load or reload in the usual way.
-    const auto is_ahead = [](const auto& each) {
-        return each.second.has_further_watermark;
-    };
-    const auto is_missing = [&](const batch_vector& mark) {
-        return !mark.leq(from.has);
-    };
-    if (std::ranges::any_of(rejoin_.marks().all(), is_missing) ||
-        std::ranges::any_of(context_.acks.links(), is_ahead)) {
-        return errc::stale;
-    }
     if (from.phase != codec::node_phase::open) {
         return errc::not_ready;
     }
@@ -147,7 +147,6 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         const peer_link& from = context_.acks.links().at(sync_->link);
         const std::optional<errc> obstacle = find_sync_obstacle(from);
         if (!obstacle) {
-            incomplete_due_ = net::no_deadline;
             return request_from(now, from);
         }
         finish_sync(now, from, *obstacle);
@@ -155,7 +154,7 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     const peer_link* complete = nullptr;
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
-        if (has.leq(context_.joined.vector.entries()) || !rejoin_.marks().accepts_transfer(link)) {
+        if (has.leq(context_.joined.vector.entries())) {
             continue;
         }
         const peer_link& from = context_.acks.links().at(link);
@@ -166,51 +165,43 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         }
     }
     if (complete != nullptr) {
-        incomplete_due_ = net::no_deadline;
-        const net::monotonic_time due = rejoin_.postpone_transfer(now);
-        return due > now ? due : request_from(now, *complete);
+        return request_from(now, *complete);
     }
-    rejoin_.end_postponement();
     if (incomplete == nullptr) {
         incomplete_due_ = net::no_deadline;
-    } else if (incomplete_due_ == net::no_deadline || (incomplete_due_ <= now && is_fed())) {
+    } else if (incomplete_due_ == net::no_deadline) {
         incomplete_due_ = net::later(now, context_.options.stall_max);
     } else if (incomplete_due_ <= now) {
-        context_.out.log(net::log_level::warning, "transfer_incomplete",
-                         fmt::format("no peer with all data offers a state transfer: taking one from node "
-                                     "{}, which has skipped some objects or changes",
-                                     incomplete->peer.node),
-                         {{"peer", incomplete->peer.node}});
-        return request_from(now, *incomplete);
+        incomplete_due_ = net::later(now, between_incomplete_warnings);
+        context_.out.log(
+            net::log_level::warning, "transfer_incomplete",
+            fmt::format("this node needs a state transfer, but node {}, which offers one, has skipped "
+                        "some objects or changes: give that node the types of its peers",
+                        incomplete->peer.node),
+            {{"peer", incomplete->peer.node}});
     }
     return incomplete_due_;
-}
-
-bool incoming_transfer::is_fed() const {
-    return std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
-        return context_.acks.is_complete(each.second) &&
-               !each.second.has.leq(context_.joined.vector.entries());
-    });
 }
 
 net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, const peer_link& from) {
     const auto earlier = completed_.find(from.peer.node);
     const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
-    rejoin_.transfer_requested(from);
+    reported_ = from.has;
     target_.emplace(++requests_, from.id, now);
     context_.out.log(net::log_level::info, "transfer_requested",
                      fmt::format("requesting a state transfer from node {}", from.peer.node),
                      {{"peer", from.peer.node}});
-    const bool wants_all = sync_ || (lacks_objects_ && context_.acks.is_complete(from));
     const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
-    const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
-    context_.out.send(
-        from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, context_.options.frames));
+    const std::uint64_t since = sync_ ? codec::since_ever : is_same ? earlier->second.until : 0;
+    context_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since,
+                                                                     context_.marks.can_resume(from.peer)},
+                                             context_.options.frames));
     return net::later(now, context_.options.stall_max);
 }
 
 transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t transfer) noexcept {
-    return target_ && target_->from() == from.id && target_->id() == transfer ? &*target_ : nullptr;
+    return target_ && target_->from() == from.id && target_->id() == transfer && !last_frame_ ? &*target_
+                                                                                              : nullptr;
 }
 
 void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages) {
@@ -219,42 +210,76 @@ void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& fr
                       codec::encode(codec::transfer_ack{target_->id(), messages}, context_.options.frames));
 }
 
-void incoming_transfer::advance_vector(const batch_vector& has) {
-    for (const auto& [origin, number] : has) {
-        context_.joined.vector.advance(origin, number);
+bool incoming_transfer::cancel_if_unreported(net::monotonic_time now, const peer_link& from,
+                                             const batch_vector& has) {
+    if (has.leq(from.has)) [[likely]] {
+        return false;
     }
+    // This node would skip the true batches with these numbers, or remove their data.
+    context_.out.log(net::log_level::warning, "transfer_unreported",
+                     "node " + to_string(from.peer) +
+                         " sent a transfer: expected batches that it has reported, found further ones",
+                     {{"peer", from.peer.node}});
+    cancel(now, from);
+    return true;
 }
 
 void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& from,
                                       const codec::received_frame& frame) {
     const auto message = codec::decode<codec::transfer_begin>(frame.payload(), context_.options.frames);
-    if (transfer_target* const target = find(from, message.transfer)) {
-        context_.acks.guard().check_vector(from.peer, message.has, context_.joined.vector.entries());
-        if (incomplete_due_ == net::no_deadline && !context_.acks.is_complete(from)) {
-            // The peer was complete when this node requested the transfer, but is incomplete now.
-            finish_sync(now, from, errc::incomplete);
-            return cancel(now, from);
-        }
-        target->begin(message);
-        if (message.has_blocks) {
-            for (const auto& [origin, number] : target->has()) {
-                context_.kept_together.advance(origin, std::min(number, from.has.at(origin)));
-            }
-        }
-        target->progress = now;
-        context_.acks.receive_timestamp(target->latest());
+    transfer_target* const target = find(from, message.transfer);
+    if (target == nullptr) {
+        return;
     }
+    const batch_vector& joined = context_.joined.vector.entries();
+    ack_guard& guard = context_.acks.guard();
+    guard.check_vector(from.peer, message.has, joined);
+    guard.check_vector(from.peer, message.mark_batches, joined);
+    target->begin(message);
+    target->progress = now;
+    const auto& [has, dots, mark] = target->vectors();
+    guard.check_room(
+        from.peer, 0,
+        std::max({has.size(), mark.batches.size(), static_cast<std::size_t>(std::ranges::distance(dots)),
+                  static_cast<std::size_t>(std::ranges::distance(mark.dots))}));
+    if (message.has_more) {
+        return;
+    }
+    if (dots.at(context_.objects.self()) > context_.objects.dots().floor || !mark.dots.leq(dots) ||
+        (!message.is_complete && !mark.batches.leq(joined))) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected a watermark within the dots that were announced, and all "
+                    "objects with it, found another beginning");
+    }
+    skipped_ = message.skipped;
+    if (!context_.acks.is_complete(from) || std::ranges::any_of(skipped_, [this](std::uint64_t type) {
+            return context_.objects.types().find(type) != nullptr;
+        })) {
+        finish_sync(now, from, errc::incomplete);
+        return cancel(now, from);
+    }
+    if (message.has_blocks) {
+        for (const auto& [origin, number] : has) {
+            context_.kept_together.advance(origin, std::min(number, from.has.at(origin)));
+        }
+    }
+    context_.acks.receive_timestamp(target->latest());
+    // The peer's present vector would not do: its acks overtake the objects that it has read earlier.
+    context_.marks.begin_transfer(from.peer, mark, !context_.marks.own().batches.leq(reported_));
+    target->apply(context_.marks);
 }
 
 template <class Join>
 void incoming_transfer::take(net::monotonic_time now, const peer_link& from,
                              const codec::received_frame& frame, Join join) {
+    if (cancel_if_unreported(now, from, target_->vectors().mark.batches)) {
+        return;
+    }
     if (target_->is_atomic()) {
         return acknowledge(now, from, target_->hold(frame.share(), context_.options.frames.object_bytes_max));
     }
     // If this node has all batches of the peer, a full sync only repairs objects, or brings back records of removals
-    // that were forgotten here. Publishing would put old data into new batches, which could undo later removals if this
-    // node became stale before delivering them.
+    // that were forgotten here. Neither needs to be published.
     const bool is_repair = sync_ && from.has.leq(context_.joined.vector.entries());
     std::vector<std::size_t> repaired;
     acknowledge(now, from, join(is_repair ? repaired : rejoin_.uncovered().changed_by(from)));
@@ -286,93 +311,80 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
 
 void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& from,
                                     const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::transfer_end>(frame.payload(), context_.options.frames);
-    if (transfer_target* const target = find(from, message.transfer)) {
-        if (message.is_withdrawn) {
+    auto message = codec::decode<codec::transfer_end>(frame.payload(), context_.options.frames);
+    transfer_target* const target = find(from, message.transfer);
+    if (target == nullptr) {
+        return;
+    }
+    if (message.is_withdrawn) {
+        return cancel(now, from);
+    }
+    rejoin_.retired().admit(now, from, target->has());
+    if (cancel_if_unreported(now, from, target->vectors().mark.batches)) {
+        return;
+    }
+    if (target->is_atomic()) {
+        target->take_held(context_.objects, context_.options.frames, rejoin_.uncovered().changed_by(from));
+    }
+    if (cancel_if_unreported(now, from, target->finish(message))) {
+        return;
+    }
+    for (const std::uint64_t type : message.left_out) {
+        context_.acks.check_type(from, type, {});
+    }
+    if (sync_) {
+        if (const auto obstacle = message.left_out.empty() ? find_sync_obstacle(from) : errc::incomplete) {
+            finish_sync(now, from, *obstacle);
             return cancel(now, from);
         }
-        if (target->is_atomic()) {
-            target->take_held(context_.objects, context_.options.frames,
-                              rejoin_.uncovered().changed_by(from));
-        }
-        const batch_vector& has = target->finish(message);
-        if (!has.leq(from.has)) {
-            // This node would skip the true batches with these numbers.
-            context_.out.log(
-                net::log_level::warning, "transfer_unreported",
-                "node " + to_string(from.peer) +
-                    " sent a transfer: expected batches that it has reported, found further ones",
-                {{"peer", from.peer.node}});
-            return cancel(now, from);
-        }
-        for (const std::uint64_t type : message.left_out) {
-            context_.acks.check_type(from, type, {});
-        }
-        if (sync_) {
-            const auto obstacle = message.left_out.empty() ? find_sync_obstacle(from) : errc::incomplete;
-            if (obstacle) {
-                finish_sync(now, from, *obstacle);
-                return cancel(now, from);
-            }
-        }
-        if (!rejoin_.marks().accepts_transfer(from.id)) {
-            // Old batches from another peer have made this node stale. Data in these batches may have been removed
-            // since, and the transfer may lack those removals.
-            finish_sync(now, from, errc::stale);
-            return cancel(now, from);
-        }
-        warn_if_stale(from);
-        const auto& members = context_.members.rows();
-        if (const auto source = members.find(from.peer.node); source != members.end()) {
-            // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
-            // only if it is unknown here. Marking a known type would make this node incomplete. If the changes no
-            // longer existed anywhere, all nodes would then stay incomplete forever.
-            for (const std::uint64_t type : source->second.skipped) {
-                if (context_.objects.types().find(type) == nullptr) {
-                    context_.objects.skip_type(type);
-                }
-            }
-        }
-        for (const std::uint64_t type : message.left_out) {
-            context_.objects.skip_type(type);
-        }
-        lacks_objects_ = !context_.acks.is_complete(from);
-        advance_vector(has);
-        // The sender and the origins wait for this ack.
-        context_.acks.schedule(now, from.peer);
-        for (const auto& [origin, number] : has) {
-            context_.acks.schedule(now, origin);
-        }
-        // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
-        // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
-        const batch_vector marks = rejoin_.marks().with_marks_of(from.id, {});
-        std::erase_if(announced_, [&](const auto& each) {
-            const peer_link& other = context_.acks.links().at(each.first);
-            return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
-        });
-        last_source_ = from.id;
-        completed_[from.peer.node] = {from.peer, message.since};
-        finish_sync(now, from, std::nullopt);
-        // The peer reports its batches before it sends objects, so its vector covers all changes that have arrived.
-        end(now, target->is_atomic() && !has.empty() ? has : from.has);
-        ++context_.counters.transfers_joined;
-        context_.out.log(net::log_level::info, "transfer_received",
-                         fmt::format("received a state transfer from node {}", from.peer.node),
-                         {{"peer", from.peer.node}});
-        context_.acks.schedule(now);
+    }
+    // This node now lacks the data that the peer has skipped or left out, too.
+    skipped_.insert(skipped_.end(), message.left_out.begin(), message.left_out.end());
+    for (const std::uint64_t type : skipped_) {
+        context_.objects.skip_type(type);
+    }
+    context_.marks.begin_sweep(std::move(message.omitted));
+    last_frame_ = std::move(message);
+    target->progress = now;
+    sweep(now, from);
+}
+
+void incoming_transfer::sweep(net::monotonic_time now, const peer_link& from) {
+    if (context_.marks.sweep_some()) {
+        complete(now, from);
+    } else if (net::later(target_->progress, context_.options.stall_max / 4) <= now) {
+        acknowledge(now, from, last_frame_->messages);
     }
 }
 
-void incoming_transfer::warn_if_stale(const peer_link& from) {
-    if (!rejoin_.marks().writers_to_hand_over(from.id)) {
-        return;
+void incoming_transfer::complete(net::monotonic_time now, const peer_link& from) {
+    const transfer_vectors brought = target_->vectors();
+    // Batches of retired incarnations may have arrived during the sweep.
+    rejoin_.retired().admit(now, from, brought.has);
+    batch_vector all = context_.joined.vector.entries();
+    all.merge(brought.has);
+    if (!brought.mark.batches.leq(all)) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected its vector to cover its watermark, found a lower one");
     }
-    ++context_.counters.stale_handovers;
-    context_.out.log(net::log_level::warning, "transfer_stale",
-                     fmt::format("this node and node {} have each missed removals that the other has "
-                                 "forgotten: removed data may return",
-                                 from.peer.node),
+    // The sender and the origins wait for these acks.
+    context_.acks.schedule(now, from.peer);
+    for (const auto& [origin, number] : brought.has) {
+        context_.joined.vector.advance(origin, number);
+        context_.acks.schedule(now, origin);
+    }
+    context_.joined.dots.merge(brought.dots);
+    announced_.erase(from.id);
+    last_source_ = from.id;
+    completed_[from.peer.node] = {from.peer, last_frame_->since};
+    finish_sync(now, from, std::nullopt);
+    // The peer reports its batches before it sends objects, so its vector covers all changes that have arrived.
+    end(now, target_->is_atomic() && !brought.has.empty() ? brought.has : from.has, true);
+    ++context_.counters.transfers_joined;
+    context_.out.log(net::log_level::info, "transfer_received",
+                     fmt::format("received a state transfer from node {}", from.peer.node),
                      {{"peer", from.peer.node}});
+    context_.acks.schedule(now);
 }
 
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {
@@ -395,7 +407,9 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
                      {{"peer", from.peer.node}});
 }
 
-void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering) {
+void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering, bool is_complete) {
+    context_.marks.end_transfer(is_complete);
+    last_frame_.reset();
     rejoin_.uncovered().cover_by(covering, now);
     const crdt::reclaimer::scope deferring(context_.objects.reclaimer());
     target_.reset();

@@ -6,8 +6,11 @@
 //
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
 // one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
-// read (ack_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
-// time. An incomplete transfer is then better than none, since the skipped data may no longer exist on any node.
+// read (ack_exchange::is_complete). An incomplete peer is never asked: its vector would make this node skip the
+// missing changes, and its watermark would remove them.
+//
+// If this node lacks the sender's watermark, the transfer ends with a *sweep* of the objects that were not sent
+// (shard/delta/watermarks.hpp). That can take many turns.
 //
 // A full sync is a transfer of all objects that the user has requested. Nothing depends on it, so it is refused
 // whenever it could do harm. Not thread-safe.
@@ -29,6 +32,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -51,11 +55,6 @@ public:
         return is_active_from(peer) ? std::optional(target_->status(now)) : std::nullopt;
     }
 
-    /// Returns the batches that the active transfer from `peer` brings; null if there is no such transfer.
-    [[nodiscard]] const batch_vector* find_vector(const peer_link& peer) const noexcept {
-        return is_active_from(peer) ? &target_->has() : nullptr;
-    }
-
     /// True if a transfer from a peer other than `peer` is active.
     [[nodiscard]] bool is_active_beside(const peer_link& peer) const noexcept {
         return target_ && target_->from() != peer.id;
@@ -65,17 +64,13 @@ public:
     /// ignored. Throws std::system_error if the peer violated the protocol.
     void receive(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
 
-    /// Requests a transfer if this node needs one, and cancels a transfer that makes no progress. Returns the latest
-    /// time for the next call.
+    /// Requests a transfer if this node needs one, continues a sweep, and cancels a transfer that makes no progress.
+    /// Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The
     /// callback must neither throw nor use this object.
     void request_full_sync(node_id node, sync_callback callback);
-
-    /// Forgets all completed transfers, so that the next transfer from a peer is not limited to the objects that have
-    /// changed since the previous one. Must be called after this node has dropped its state.
-    void reset() noexcept { completed_.clear(); }
 
     /// Must be called before ack_exchange::link_down().
     void link_down(net::monotonic_time now, const peer_link& gone);
@@ -99,8 +94,6 @@ private:
     /// Joins the objects of a frame by calling join(changed), or holds them, and acknowledges the frame.
     template <class Join>
     void take(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame, Join join);
-    /// True if a complete peer has batches that this node lacks.
-    [[nodiscard]] bool is_fed() const;
     net::monotonic_time request_from(net::monotonic_time now, const peer_link& from);
     void receive_behind(const peer_link& from, const codec::received_frame& frame);
     void receive_begin(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
@@ -110,12 +103,14 @@ private:
     /// Returns the active transfer if it has this id and comes from this peer, otherwise null.
     [[nodiscard]] transfer_target* find(const peer_link& from, std::uint64_t transfer) noexcept;
     void acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages);
-    void advance_vector(const batch_vector& has);
-    /// A stale node accepts a transfer only from a peer that has declared itself stale, too.
-    void warn_if_stale(const peer_link& from);
+    /// Cancels the transfer, and returns true, if the peer has not reported these batches.
+    bool cancel_if_unreported(net::monotonic_time now, const peer_link& from, const batch_vector& has);
+    /// Sweeps some objects, and completes the transfer after the last one.
+    void sweep(net::monotonic_time now, const peer_link& from);
+    void complete(net::monotonic_time now, const peer_link& from);
     void cancel(net::monotonic_time now, const peer_link& from);
     /// The batches in `covering` contain all changes that the transfer has brought.
-    void end(net::monotonic_time now, const batch_vector& covering);
+    void end(net::monotonic_time now, const batch_vector& covering, bool is_complete = false);
     /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns the time for
     /// the next call of serve().
     net::monotonic_time request(net::monotonic_time now);
@@ -124,6 +119,12 @@ private:
     delta_context& context_;
     rejoiner& rejoin_;
     std::optional<transfer_target> target_;
+    /// The batches that the sender had reported at the time of the request. It had them when it read any object.
+    batch_vector reported_;
+    /// The types of which the sender has skipped data.
+    std::vector<std::uint64_t> skipped_;
+    /// The last frame of the transfer, during the sweep.
+    std::optional<codec::transfer_end> last_frame_;
     /// The requested full sync. If `target_` is set too, it is the transfer for this request.
     std::optional<sync_request> sync_;
     std::uint64_t requests_ = 0;
@@ -131,11 +132,7 @@ private:
     link_id last_source_{};
     std::map<link_id, batch_vector> announced_;
     std::map<std::uint64_t, completed> completed_;
-    /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that
-    /// this node lacks, so the next transfer from a complete peer must contain all objects.
-    bool lacks_objects_ = false;
-    /// The earliest time to ask an incomplete peer for a transfer; `no_deadline` if there is no need to ask one. During
-    /// a transfer, `no_deadline` means that the sender was complete when it was asked.
+    /// The time for a warning that only incomplete peers offer a transfer; `no_deadline` if that is not the case.
     net::monotonic_time incomplete_due_ = net::no_deadline;
 };
 

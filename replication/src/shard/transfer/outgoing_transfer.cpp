@@ -10,31 +10,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace phoenix::replication {
 
 std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t entries_max) const {
-    const std::size_t room = std::min(entries_max, entries_per_frame(context_.options.frames));
     std::vector<codec::vector_entry> missing;
     for (const auto& [origin, number] : context_.joined.vector.entries()) {
-        if (number > to_.has.at(origin) && missing.size() < room) {
+        if (number > to_.has.at(origin) && missing.size() < entries_max) {
             missing.push_back({to_wire(origin), number});
         }
     }
     return missing;
-}
-
-bool outgoing_transfer::is_handing_over() const {
-    return !to_.lacks_watermark && rejoin_.marks().writers_to_hand_over(to_.id).has_value();
-}
-
-net::monotonic_time outgoing_transfer::objects_due(net::monotonic_time now) {
-    const bool makes_progress = !sender_.window().empty() && !rejoin_.unsent().is_covered_by(to_.has);
-    if (makes_progress || objects_due_ == net::no_deadline) {
-        objects_due_ = net::later(now, context_.options.stall_max / 2);
-    }
-    return objects_due_;
 }
 
 net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
@@ -42,16 +30,13 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         // If the peer still lacks batches after this transfer, it gets another announcement when the transfer ends.
         return net::no_deadline;
     }
-    if (is_handing_over() && rejoin_.unsent().find_interval(to_.has) == nullptr && objects_due(now) > now) {
-        next_announcement_ = {};
-        return objects_due_;
-    }
     if (next_announcement_ <= now || (!announced_.empty() && announced_.leq(to_.has))) {
         // The announcement is repeated, since the peer's transfer from another node may have failed.
         next_announcement_ = net::later(now, context_.options.stall_max / 4);
         // A sample of the missing batches is enough: the peer only checks whether it still lacks any of them.
         constexpr std::size_t sample_max = 32;
-        const codec::behind message{missing_at_peer(sample_max)};
+        const codec::behind message{
+            missing_at_peer(std::min(sample_max, entries_per_frame(context_.options.frames)))};
         announced_ = from_wire(message.has);
         is_optional_ = !sender_.needs_transfer();
         context_.out.send(to_.id, codec::encode(message, context_.options.frames));
@@ -66,21 +51,17 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (source_ && !source_->is_over()) {
         throw_error(errc::protocol_violation, "expected one transfer at a time, found a request for another");
     }
-    const delta_interval* const interval = rejoin_.unsent().find_interval(to_.has);
-    if (is_handing_over() && (interval != nullptr || objects_due(now) > now)) {
-        begin_deltas(message.transfer, interval);
-    } else {
-        begin_objects(message);
-    }
+    capture_vectors();
+    select_objects(message);
     sender_.set_progress(now);
     ++context_.counters.transfers_sent;
     context_.out.log(net::log_level::info, "transfer_sending",
                      fmt::format("sending a state transfer to node {}", to_.peer.node),
                      {{"peer", to_.peer.node}});
     began_ = now;
-    objects_expected_ = deltas_ ? deltas_->size() : context_.objects.size();
+    objects_expected_ = context_.objects.size();
     const bool is_full_sync = message.since_of == codec::identity();
-    const bool is_catching_up = !is_full_sync && !to_.lacks_watermark && !is_handing_over();
+    const bool is_catching_up = !is_full_sync && !is_complete_;
     is_optional_ = is_optional_ && is_catching_up && !sender_.needs_transfer();
     stage_ = is_catching_up && has_blocks() ? stage::deferred : stage::stepwise;
     if (stage_ == stage::stepwise) {
@@ -90,14 +71,31 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
 }
 
 void outgoing_transfer::send_begin() {
-    rejoin_.unsent().split_after(brings_);
     const crdt::timestamp& latest = context_.objects.timestamps().last();
-    const codec::transfer_begin begin{.transfer = source_->id(),
-                                      .has = to_wire(brings_),
-                                      .latest = {latest.wall_us, latest.logical},
-                                      .objects = objects_expected_,
-                                      .has_blocks = has_blocks(),
-                                      .is_atomic = stage_ == stage::atomic};
+    codec::transfer_begin begin{.transfer = source_->id(),
+                                .latest = {latest.wall_us, latest.logical},
+                                .objects = objects_expected_,
+                                .has_blocks = has_blocks(),
+                                .is_atomic = stage_ == stage::atomic,
+                                .is_complete = is_complete_,
+                                .skipped = context_.objects.skipped_types()};
+    brings_.write_to(begin);
+
+    using message = codec::transfer_begin;
+    const std::array lists{&message::has, &message::dots, &message::mark_batches, &message::mark_dots};
+    const std::size_t room = entries_per_frame(context_.options.frames);
+    std::size_t left =
+        begin.has.size() + begin.dots.size() + begin.mark_batches.size() + begin.mark_dots.size();
+    for (const auto list : lists) {
+        for (std::vector<codec::vector_entry>& rest = begin.*list; left > room && !rest.empty();) {
+            const std::size_t count = std::min(room, rest.size());
+            message page{.transfer = begin.transfer, .has_more = true};
+            (page.*list).assign(rest.end() - static_cast<std::ptrdiff_t>(count), rest.end());
+            rest.resize(rest.size() - count);
+            left -= count;
+            context_.out.send(to_.id, codec::encode(page, context_.options.frames));
+        }
+    }
     context_.out.send(to_.id, codec::encode(begin, context_.options.frames));
 }
 
@@ -111,12 +109,13 @@ std::size_t outgoing_transfer::atomic_bytes_max() const noexcept {
 }
 
 bool outgoing_transfer::send_atomic(const codec::limits& filled) {
-    // The vector of an atomic transfer must cover all of its changes.
-    const std::vector<codec::vector_entry> missing = missing_at_peer();
-    if (missing.size() >= entries_per_frame(context_.options.frames) || is_handing_over()) {
+    // The vector of an atomic transfer must cover all of its changes. So it is captured again, and this node may have
+    // adopted a watermark meanwhile.
+    if (!context_.marks.own().batches.leq(to_.has)) {
         return false;
     }
     transfer_source whole(source_->id(), context_.objects, since_, source_->reached(), sender_.readable());
+    whole.carry(context_.marks, to_.has);
     std::vector<codec::frame> frames;
     while (!whole.is_over()) {
         frames.push_back(whole.next(context_.objects, filled, context_.corruption));
@@ -126,7 +125,7 @@ bool outgoing_transfer::send_atomic(const codec::limits& filled) {
     }
     source_.emplace(std::move(whole));
     stage_ = stage::atomic;
-    brings_ = from_wire(missing);
+    capture_vectors();
     send_begin();
     for (codec::frame& each : frames) {
         context_.out.send(to_.id, std::move(each));
@@ -146,56 +145,42 @@ bool outgoing_transfer::withdraw_for_blocks() {
     return true;
 }
 
-void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
-    object_store& objects = context_.objects;
-    const bool is_known = from_wire(message.since_of) == objects.self() && message.since <= objects.changes();
-    transfer_progress::entry before = interrupted_.find(to_.peer);
-    if (message.since != codec::since_ever) {
-        since_ =
-            std::max({is_known ? message.since : 0, before.since, context_.acks.history().find(to_.has)});
-    } else {
-        const bool resumes = before.since == 0 && message.since_of != codec::identity();
-        before = resumes ? before : transfer_progress::entry{to_.peer};
-        since_ = 0;
+void outgoing_transfer::capture_vectors() {
+    brings_ = {from_wire(missing_at_peer()), context_.joined.dots, context_.marks.own()};
+    is_complete_ = !brings_.mark.batches.leq(to_.has);
+    if (!is_complete_) {
+        brings_.mark = {};
     }
-    source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());
-    if (auto writers = rejoin_.marks().writers_to_hand_over(to_.id)) {
-        source_->keep_only(*std::move(writers));
-        ++context_.counters.stale_handovers;
-        context_.out.log(net::log_level::warning, "transfer_stale",
-                         fmt::format("this node no longer has all batches that node {} lacks, and hands over "
-                                     "whole objects: removed data may return in these objects",
-                                     to_.peer.node),
-                         {{"peer", to_.peer.node}});
-    }
-    deltas_.reset();
-    // The vector is captured before the first object is encoded, so the objects contain every batch in the vector.
-    brings_ = from_wire(missing_at_peer());
 }
 
-void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* interval) {
-    brings_ = {};
-    if (interval != nullptr) {
-        deltas_ = interval->deltas;
-        brings_.advance(interval->origin, interval->last);
-        objects_due_ = net::no_deadline;
-        if (to_.has.at(interval->origin) >= interval->first) {
-            ++context_.counters.stale_handovers;
-            context_.out.log(net::log_level::warning, "transfer_stale",
-                             fmt::format("this node hands over joined deltas, of which node {} already has a "
-                                         "part: data that was removed from this part may return",
-                                         to_.peer.node),
-                             {{"peer", to_.peer.node}});
-        }
-    } else {
-        deltas_ = std::make_shared<object_store>(context_.objects.types(), context_.objects.self());
+void outgoing_transfer::select_objects(const codec::transfer_request& message) {
+    const object_store& objects = context_.objects;
+    transfer_progress::entry before = interrupted_.find(to_.peer);
+    // Under a higher watermark, the objects that were sent earlier may have lost further dots without a trace.
+    const bool can_resume = !is_complete_ || (message.can_resume && before.mark == brings_.mark);
+    if (message.since == codec::since_ever || !can_resume) {
+        before = {};
     }
-    source_.emplace(id, *deltas_, 0, transfer_mark{}, sender_.readable());
-    source_->omit_change_number();
+    if (message.since == codec::since_ever || is_complete_) {
+        since_ = 0;
+    } else {
+        const bool is_known =
+            from_wire(message.since_of) == objects.self() && message.since <= objects.changes();
+        since_ =
+            std::max({is_known ? message.since : 0, before.since, context_.acks.history().find(to_.has)});
+    }
+    if (!is_complete_) {
+        before.reached.omitted.clear();
+    }
+    source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());
+    source_->carry(context_.marks, brings_.mark.batches);
+    source_->name_omitted(is_complete_ ? entries_per_frame(context_.options.frames) : 0);
 }
 
 void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_ack& message) {
-    if (source_ && source_->id() == message.transfer && source_->acked(message.messages)) {
+    // The peer repeats its last ack during a long sweep.
+    if (source_ && source_->id() == message.transfer &&
+        (source_->acked(message.messages) || (is_complete_ && source_->is_over()))) {
         sender_.set_progress(now);
     }
     check();
@@ -209,7 +194,6 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
         }
         interrupt();
         source_.reset();
-        deltas_.reset();
         sender_.recheck();
         sender_.set_progress(now);
     }
@@ -218,8 +202,10 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
 
 void outgoing_transfer::interrupt() {
     // The peer drops the frames of an unfinished atomic transfer, although it has acknowledged them.
-    if (source_ && !deltas_ && stage_ != stage::atomic) {
-        interrupted_.set({to_.peer, since_, source_->reached()});
+    if (source_ && stage_ != stage::atomic) {
+        // The corrupt objects that have caused a withdrawal may be repaired by the next attempt.
+        interrupted_.set({to_.peer, since_, source_->is_withdrawn() ? transfer_mark() : source_->reached(),
+                          is_complete_ ? std::optional(brings_.mark) : std::nullopt});
     }
 }
 
@@ -250,20 +236,19 @@ bool outgoing_transfer::serve() {
         stage_ = stage::stepwise;
         send_begin();
     }
+    source_->carry(context_.marks, to_.has);
     for (const std::size_t before = source_->in_flight();
          has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
-        context_.out.send(to_.id, deltas_ ? source_->next(*deltas_, filled)
-                                          : source_->next(context_.objects, filled, context_.corruption));
+        context_.out.send(to_.id, source_->next(context_.objects, filled, context_.corruption));
         if (source_->is_between_slices()) {
             break;
         }
     }
     check();
-    if (!source_->is_over() || !brings_.leq(to_.has)) {
+    if (!source_->is_over() || !brings_.has.leq(to_.has)) {
         return has_room();
     }
     source_.reset();
-    deltas_.reset();
     interrupted_.erase(to_.peer.node);
     context_.out.log(net::log_level::info, "transfer_sent",
                      fmt::format("node {} has received its state transfer", to_.peer.node),

@@ -12,9 +12,8 @@
 // in one turn, and joined in one turn. That is impossible if they are too large, or if the block comes after the first
 // frame. A transfer that only replaces a backlog (backlog_watch.hpp) is then withdrawn, and the batches are sent.
 //
-// A stale node (shard/rejoin/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
-// it has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its
-// objects, reduced to the data of the batches' origins. Not thread-safe.
+// If the peer may lack this node's watermark (shard/delta/watermarks.hpp), the transfer is *complete*: it includes the
+// objects that have not changed, since the peer treats all others as removed. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -26,14 +25,13 @@
 #include "shard/delta/batch_sender.hpp"
 #include "shard/delta/delta_context.hpp"
 #include "shard/progress/peer_link.hpp"
-#include "shard/rejoin/rejoiner.hpp"
 #include "shard/transfer/transfer_source.hpp"
+#include "shard/transfer/transfer_vectors.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <limits>
 #include <map>
-#include <memory>
 #include <optional>
 #include <vector>
 
@@ -48,6 +46,8 @@ public:
         /// The peer has all changes up to this number (object_store::changes).
         std::uint64_t since = 0;
         transfer_mark reached = {};
+        /// The watermark of a complete transfer.
+        std::optional<watermark> mark = {};
     };
 
     /// Returns the last interrupted transfer to this process; an empty entry if there was none.
@@ -67,9 +67,9 @@ private:
 class outgoing_transfer {
 public:
     /// `sender` sends batches to the same peer. All arguments must outlive the transfer.
-    outgoing_transfer(delta_context& context, rejoiner& rejoin, batch_sender& sender, const peer_link& to,
+    outgoing_transfer(delta_context& context, batch_sender& sender, const peer_link& to,
                       transfer_progress& interrupted) noexcept
-        : context_(context), rejoin_(rejoin), sender_(sender), to_(to), interrupted_(interrupted) {}
+        : context_(context), sender_(sender), to_(to), interrupted_(interrupted) {}
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
@@ -118,19 +118,15 @@ private:
     void send_begin();
     /// Sends the whole transfer. Returns false, and sends nothing, if that is too much for one turn.
     [[nodiscard]] bool send_atomic(const codec::limits& filled);
-    /// True if this node is stale for the peer, and the peer can join batches of this node.
-    [[nodiscard]] bool is_handing_over() const;
-    /// Returns the earliest time at which a handover may send objects.
-    [[nodiscard]] net::monotonic_time objects_due(net::monotonic_time now);
-    /// Each of these sets `source_` and `brings_`. A null interval gives an empty transfer.
-    void begin_objects(const codec::transfer_request& message);
-    void begin_deltas(std::uint64_t id, const delta_interval* interval);
+    /// Sets `source_`.
+    void select_objects(const codec::transfer_request& message);
+    /// Sets `brings_`. Objects that are read afterwards contain all of its batches.
+    void capture_vectors();
     [[nodiscard]] std::vector<codec::vector_entry>
     missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
     void check() const noexcept;
 
     delta_context& context_;
-    rejoiner& rejoin_;
     batch_sender& sender_;
     const peer_link& to_;
     transfer_progress& interrupted_;
@@ -139,12 +135,10 @@ private:
     /// True if batches can take the place of the announced or active transfer.
     bool is_optional_ = false;
     net::monotonic_time withdrawn_at_{};
-    /// The store that `source_` reads; null if that is the node's own.
-    std::shared_ptr<const object_store> deltas_;
-    net::monotonic_time objects_due_ = net::no_deadline;
+    bool is_complete_ = false;
     /// The transfer contains the objects that changed after this change number of the store.
     std::uint64_t since_ = 0;
-    batch_vector brings_;
+    transfer_vectors brings_;
     /// The time at which the transfer began, and the number of objects in the store at that time.
     net::monotonic_time began_{};
     std::uint64_t objects_expected_ = 0;

@@ -13,10 +13,10 @@ namespace phoenix::replication {
 transfer_source::transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                                  const transfer_mark& reached, readable_types readable)
     : id_(id), since_(since), readable_(std::move(readable)), before_(reached), until_(objects.changes()),
-      indices_(objects.indices()), left_out_(reached.left_out) {}
+      indices_(objects.indices()), left_out_(reached.left_out), omitted_(reached.omitted) {}
 
 transfer_mark transfer_source::reached() const {
-    return acked_index_ >= before_.index ? transfer_mark{acked_index_, until_, left_out_} : before_;
+    return acked_index_ >= before_.index ? transfer_mark{acked_index_, until_, left_out_, omitted_} : before_;
 }
 
 bool transfer_source::find_next(const object_store& objects) {
@@ -35,6 +35,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     if (large_key_) {
         return next_part(limits);
     }
+    adds_tombstones_ = marks_ != nullptr && marks_->exceeds(known_);
     codec::entries_writer writer(limits);
     crdt::byte_writer states(crdt::large_strings::shared);
     std::vector<picked> all;
@@ -52,12 +53,12 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
             ++index_;
             continue;
         }
-        if (corruption.is_corrupt && corruption.is_corrupt(object)) {
+        if (omit_if_corrupt(object, corruption)) {
             ++index_;
             continue;
         }
         const std::size_t begin = states.size();
-        write(object, states);
+        write(object, &object, states);
         const std::uint64_t type = readable_.version_of(object.type());
         const bool fits = writer.fits(object.key().size(), states.size() - begin);
         if (!fits) {
@@ -78,10 +79,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         return next_part(limits);
     }
     if (all.empty()) {
-        is_over_ = true;
-        return codec::encode(
-            codec::transfer_end{id_, messages_, objects_, until_, {left_out_.begin(), left_out_.end()}},
-            limits);
+        return finish(limits);
     }
     std::ranges::sort(all, [](const picked& a, const picked& b) {
         return std::pair(a.type, a.key) < std::pair(b.type, b.key);
@@ -93,13 +91,37 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     return count(writer.finish(id_, messages_));
 }
 
-void transfer_source::write(const stored_object& object, crdt::byte_writer& states) {
-    const std::uint64_t type = readable_.version_of(object.type());
-    const std::unique_ptr<unpacked_object> part = writers_ ? object.part_of(*writers_) : nullptr;
-    object_store::write_state(part ? *part : object, type, states);
-    if (readable_.needs_other_version(object.type().id()) &&
-        !object.type().conversion()->fits_previous(object)) {
-        left_out_.insert(object.type().id());
+codec::frame transfer_source::finish(const codec::limits& limits) {
+    is_over_ = true;
+    codec::transfer_end end{id_, messages_, objects_, until_, {left_out_.begin(), left_out_.end()}};
+    end.is_withdrawn = is_withdrawn();
+    if (!end.is_withdrawn) {
+        end.omitted.assign(omitted_.begin(), omitted_.end());
+    }
+    return codec::encode(end, limits);
+}
+
+bool transfer_source::omit_if_corrupt(const stored_object& object, const corruption_check& corruption) {
+    const bool is_corrupt = corruption.is_corrupt && corruption.is_corrupt(object);
+    if (is_corrupt && omitted_max_ > 0) {
+        omitted_.insert(omission_hash(object));
+    }
+    return is_corrupt;
+}
+
+void transfer_source::write(const stored_object& part, const stored_object* whole,
+                            crdt::byte_writer& states) {
+    const std::unique_ptr<unpacked_object> marked =
+        adds_tombstones_ && whole != nullptr ? marks_->find_tombstones(*whole, known_) : nullptr;
+    if (marked != nullptr) [[unlikely]] {
+        crdt::byte_writer state;
+        part.write_state(state);
+        marked->join(state.bytes(), nullptr);
+    }
+    const object_type& type = part.type();
+    object_store::write_state(marked != nullptr ? *marked : part, readable_.version_of(type), states);
+    if (readable_.needs_other_version(type.id()) && !type.conversion()->fits_previous(part)) {
+        left_out_.insert(type.id());
     }
 }
 
@@ -108,7 +130,7 @@ bool transfer_source::begin_slice(const stored_object& object, const corruption_
         sliced_ = sliced_object{&object.type(), std::string(object.key())};
     }
     if (!sliced_->is_checked && (!corruption.prepare || corruption.prepare(object))) {
-        if (corruption.is_corrupt && corruption.is_corrupt(object)) {
+        if (omit_if_corrupt(object, corruption)) {
             return false;
         }
         sliced_->is_checked = true;
@@ -117,7 +139,7 @@ bool transfer_source::begin_slice(const stored_object& object, const corruption_
     const std::unique_ptr<unpacked_object> slice =
         sliced_->is_checked ? object.slice(sliced_->cursor) : object.type().create(object.key());
     crdt::byte_writer state(crdt::large_strings::shared);
-    write(*slice, state);
+    write(*slice, sliced_->cursor.is_done ? &object : nullptr, state);
     if (sliced_->is_checked) {
         sliced_->cursor.adapt(state.size());
     }

@@ -11,6 +11,7 @@
 
 #include "shard/delta/corruption_check.hpp"
 #include "shard/delta/readable_types.hpp"
+#include "shard/delta/watermarks.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -32,6 +33,8 @@ struct transfer_mark {
     std::uint64_t until = 0;
     /// The types of which the peer's version cannot hold all data (codec::transfer_end::left_out).
     std::set<std::uint64_t> left_out = {};
+    /// The corrupt objects (codec::transfer_end::omitted).
+    std::set<std::uint64_t> omitted = {};
 };
 
 class transfer_source {
@@ -42,11 +45,17 @@ public:
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
 
-    /// Restricts the transfer to all removals, plus the live data written by `writers` (stored_object::part_of).
-    void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
+    /// Adds the tombstones to each object for which a watermark stands, unless the receiver has the watermark's batches,
+    /// or is told of it. `known` has such batches, and adds to those of earlier calls. `marks` must outlive the source.
+    void carry(const watermarks& marks, const batch_vector& known) {
+        marks_ = &marks;
+        known_.merge(known);
+    }
 
-    /// Declares that the store is not the node's own, so that a later transfer cannot build on its change numbers.
-    void omit_change_number() noexcept { until_ = 0; }
+    /// Makes the final frame name the corrupt objects. If there are more than `count_max`, it withdraws the transfer.
+    void name_omitted(std::size_t count_max) noexcept { omitted_max_ = count_max; }
+
+    [[nodiscard]] bool is_withdrawn() const noexcept { return is_over_ && omitted_.size() > omitted_max_; }
 
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
@@ -94,8 +103,11 @@ private:
         std::uint64_t slices = 0;
     };
 
-    /// Appends the state of an object or slice to `states`.
-    void write(const stored_object& object, crdt::byte_writer& states);
+    /// Appends the state of an object or slice to `states`, with the tombstones of `whole` if that is not null.
+    void write(const stored_object& part, const stored_object* whole, crdt::byte_writer& states);
+    /// Returns true if the object must be left out.
+    [[nodiscard]] bool omit_if_corrupt(const stored_object& object, const corruption_check& corruption);
+    [[nodiscard]] codec::frame finish(const codec::limits& limits);
     /// Passes the next slice to begin_parts(). Returns false if the object is corrupt.
     [[nodiscard]] bool begin_slice(const stored_object& object, const corruption_check& corruption);
     /// Keeps the state of an object that is too large for a frame. Its parts are sent after the current frame.
@@ -108,7 +120,10 @@ private:
     std::uint64_t id_;
     std::uint64_t since_;
     readable_types readable_;
-    std::optional<std::vector<crdt::replica_id>> writers_;
+    const watermarks* marks_ = nullptr;
+    batch_vector known_;
+    /// The result of watermarks::exceeds() for the present frame.
+    bool adds_tombstones_ = false;
     transfer_mark before_;
     /// The store's last change number and its number of indices, both as of the start of the transfer.
     std::uint64_t until_;
@@ -121,6 +136,8 @@ private:
     std::uint64_t bytes_ = 0;
     /// The types that were left out (transfer_mark::left_out), in this transfer or in the interrupted one before it.
     std::set<std::uint64_t> left_out_;
+    std::set<std::uint64_t> omitted_;
+    std::size_t omitted_max_ = 0;
     bool is_over_ = false;
 
     /// The state of an object that is sent in parts, and the number of bytes that were sent.

@@ -17,10 +17,10 @@ void transfer_target::begin(const codec::transfer_begin& message) {
     if (has_begun_) {
         throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
     }
-    has_begun_ = true;
+    has_begun_ = !message.has_more;
     is_atomic_ = message.is_atomic;
     objects_expected_ = message.objects;
-    has_ = from_wire(message.has);
+    vectors_.merge(message);
     latest_ = {message.latest.wall_us, message.latest.logical};
 }
 
@@ -54,6 +54,16 @@ void transfer_target::take_state(const object_store& objects, std::uint64_t type
     ++objects_;
 }
 
+template <class Join>
+std::optional<std::size_t> transfer_target::join_whole(std::uint64_t type, std::string_view key, Join join) {
+    if (marks_ == nullptr) {
+        return join(join_marks());
+    }
+    const std::optional<std::size_t> changed = join(marks_->for_transfer(type, key));
+    marks_->note_transferred(type, key, changed);
+    return changed;
+}
+
 std::uint64_t transfer_target::take(const codec::transfer_objects_view& message, object_store& objects,
                                     std::vector<std::size_t>& changed) {
     expect_next(message.sequence());
@@ -66,8 +76,11 @@ std::uint64_t transfer_target::take(const codec::transfer_objects_view& message,
     for (const codec::entry& each : message.entries()) {
         ahead.advance();
         const std::string_view key = key_text(each.key);
-        take_state(objects, each.type, key, changed,
-                   [&] { return objects.join_state(each.type, key, each.delta); });
+        take_state(objects, each.type, key, changed, [&] {
+            return join_whole(each.type, key, [&](const join_marks& marks) {
+                return objects.join_state(each.type, key, each.delta, marks);
+            });
+        });
     }
     return ++messages_;
 }
@@ -90,7 +103,9 @@ std::optional<std::size_t> transfer_target::join_parts(object_store& objects, co
         // The sender gives up an object that was erased, or is corrupt.
         drop_slices(objects);
         if (!last.has_more_slices) {
-            return objects.join_state(parts.type(), parts.key(), parts.whole());
+            return join_whole(parts.type(), parts.key(), [&](const join_marks& marks) {
+                return objects.join_state(parts.type(), parts.key(), parts.whole(), marks);
+            });
         }
         sliced_ = std::make_unique<slice_assembly>(objects, parts.type(), parts.key());
         next_slice_ = 0;
@@ -100,9 +115,15 @@ std::optional<std::size_t> transfer_target::join_parts(object_store& objects, co
                     fmt::format("expected consecutive slices, found slice {} out of order", last.slice));
     }
     const crdt::reclaimer::scope deferring(objects.reclaimer());
-    sliced_->add(parts.whole());
+    sliced_->add(parts.whole(), marks_ != nullptr && marks_->lacks_theirs());
     ++next_slice_;
-    return last.has_more_slices ? std::nullopt : std::exchange(sliced_, nullptr)->finish();
+    if (last.has_more_slices) {
+        return std::nullopt;
+    }
+    // Under a watermark, a single slice would remove the dots of all others.
+    return join_whole(parts.type(), parts.key(), [&](const join_marks& marks) {
+        return std::exchange(sliced_, nullptr)->finish(marks);
+    });
 }
 
 void transfer_target::drop_slices(object_store& objects) noexcept {
@@ -140,7 +161,7 @@ const batch_vector& transfer_target::finish(const codec::transfer_end& message) 
                                 "and to count {} frames and {} objects, found {} and {}",
                                 messages_, objects_, message.messages, message.objects));
     }
-    return has_;
+    return has();
 }
 
 } // namespace phoenix::replication

@@ -14,6 +14,7 @@
 #include "base/batch_vector.hpp"
 #include "shard/delta/part_assembly.hpp"
 #include "shard/store/slice_assembly.hpp"
+#include "shard/transfer/transfer_vectors.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -34,7 +35,11 @@ public:
 
     [[nodiscard]] link_id from() const noexcept { return from_; }
 
+    /// Takes one page of the vectors.
     void begin(const codec::transfer_begin& message);
+
+    /// Joins all objects under the watermarks that `marks` selects. It must outlive this object.
+    void apply(watermarks& marks) noexcept { marks_ = &marks; }
 
     /// Joins the objects of a frame into `objects`. Appends the store index of each changed object to `changed`.
     /// Returns the number of frames taken so far. Throws errc::protocol_violation if a frame is missing.
@@ -59,7 +64,9 @@ public:
     [[nodiscard]] const batch_vector& finish(const codec::transfer_end& message) const;
 
     /// The batches that the sender had at the start of the transfer and that this node may lack.
-    [[nodiscard]] const batch_vector& has() const noexcept { return has_; }
+    [[nodiscard]] const batch_vector& has() const noexcept { return vectors_.has; }
+
+    [[nodiscard]] const transfer_vectors& vectors() const noexcept { return vectors_; }
 
     /// The latest timestamp that the sender knew at the start of the transfer.
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
@@ -83,6 +90,9 @@ private:
     /// Handles the object or slice whose last part is `last`. Returns the index of the object if it has changed.
     std::optional<std::size_t> join_parts(object_store& objects, const part_assembly& parts,
                                           const codec::transfer_part& last);
+    /// Calls join(marks) for a whole object, and returns its result.
+    template <class Join>
+    std::optional<std::size_t> join_whole(std::uint64_t type, std::string_view key, Join join);
     void drop_slices(object_store& objects) noexcept;
 
     std::uint64_t id_;
@@ -91,7 +101,8 @@ private:
     bool has_begun_ = false;
     bool is_atomic_ = false;
     std::vector<codec::frame> held_;
-    batch_vector has_;
+    transfer_vectors vectors_;
+    watermarks* marks_ = nullptr;
     crdt::timestamp latest_;
     part_assembly part_;
     std::uint64_t messages_ = 0;

@@ -69,6 +69,12 @@ void count_aloud(const speaker& who, int count) {
     return detail::node_access::objects(*who.host).read<causal_log>("log");
 }
 
+/// Replaces a node's log by an empty one, as the repair of a corrupt log can.
+void lose_log(const speaker& who) {
+    object_store& objects = detail::node_access::objects(*who.host);
+    objects.restore(objects.types().at<causal_log>().id(), "log", crdt::encode(causal_log()));
+}
+
 /// The origin of the operations of slip_in().
 constexpr crdt::replica_id stranger{9, 9};
 
@@ -424,14 +430,14 @@ BOOST_FIXTURE_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotte
     BOOST_TEST(ann.service->status().stability_blocker == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(an_excluded_member_holds_up_stability_and_none_of_its_operations_is_late) {
+BOOST_AUTO_TEST_CASE(an_early_collection_makes_nothing_stable_and_no_operation_late) {
     trio here([](node_options& settings) { settings.gc.pinned_bytes_max = 1; });
     auto names = here.ann.host->open<crdt::or_set<std::string>>("names");
     names.update([](auto set) { set.add("tea"); });
     here.settle();
     here.partition({3});
     names.remove();
-    here.await_in_steps(1s, [&] { return !here.ann.host->status().gc.excluded.empty(); });
+    here.await_in_steps(1s, [&] { return here.ann.host->status().gc.early_collections > 0; });
     here.ann.say("tea");
     here.cat.say("coffee");
     here.world.run_for(10s);
@@ -544,33 +550,36 @@ BOOST_FIXTURE_TEST_CASE(a_node_delivers_until_it_has_stopped, trio) {
     BOOST_TEST(cat.heard == "bye wait ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_node_that_reloads_delivers_nothing_twice, trio) {
-    auto names = ann.host->open<crdt::or_set<std::string>>("names");
+BOOST_AUTO_TEST_CASE(a_node_that_returns_behind_the_watermark_delivers_everything_once) {
+    trio here([](node_options& settings) {
+        settings.gc.pinned_bytes_max = 1;
+        settings.tuning.delta.buffer_batches_max = 1;
+    });
+    auto names = here.ann.host->open<crdt::or_set<std::string>>("names");
     names.update([](auto set) { set.add("tea"); });
-    ann.say("before");
-    settle();
-    partition({3});
-    cat.say("away");
-    world.run_for(10s);
-    BOOST_TEST(forget(ann.host, 3).is_ok());
+    here.ann.say("before");
+    here.settle();
+    here.partition({3});
+    here.cat.say("away");
     names.remove();
-    ann.say("meanwhile");
-    world.run_for(5s);
+    here.await_in_steps(1s, [&] { return here.ann.host->status().gc.early_collections > 0; });
+    here.ann.say("meanwhile");
+    here.world.run_for(5s);
 
-    heal();
-    await([&] { return cat.host.has_said("loading again"); });
-    settle();
-    cat.say("after");
-    settle();
-    BOOST_TEST(cat.heard == "before away meanwhile after ");
-    BOOST_TEST(bob.heard == "before meanwhile away after ");
+    here.heal();
+    here.await([&] { return here[3].links() == 2; });
+    here.settle();
+    here.cat.say("after");
+    here.settle();
+    BOOST_TEST(here.cat.heard == "before away meanwhile after ");
+    BOOST_TEST(here.bob.heard == "before meanwhile away after ");
+    BOOST_TEST(here.cat.host->open<crdt::or_set<std::string>>("names")->size() == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_reaches_the_others_as_a_state, trio) {
     slip_in(cat, "rare");
     await([&] { return !cat.heard.empty(); });
-    // As in a reload.
-    detail::node_access::objects(*cat.host).drop_all();
+    lose_log(cat);
     cat.say("next");
     world.run_for(1s);
     BOOST_TEST(ann.heard == "[rare] next ");
@@ -580,7 +589,7 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_is_not_stable
     slip_in(cat, "rare");
     await([&] { return !cat.heard.empty(); });
     cat.can_save = false;
-    detail::node_access::objects(*cat.host).drop_all();
+    lose_log(cat);
     world.run_for(5s);
     BOOST_TEST(cat.service->stable().empty());
 
@@ -589,7 +598,7 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_only_a_handler_still_has_is_not_stable
     BOOST_TEST(ann.heard == "[rare] ");
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_reloads_a_faulty_version_of_a_delivered_operation_sends_its_state) {
+BOOST_AUTO_TEST_CASE(a_node_that_gets_a_faulty_version_of_a_delivered_operation_sends_its_state) {
     enum class fault : std::uint8_t { false_dependency, cycle, gap };
     for (const fault kind : {fault::false_dependency, fault::cycle, fault::gap}) {
         BOOST_TEST_INFO_SCOPE("fault " << static_cast<int>(kind));
@@ -599,7 +608,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_reloads_a_faulty_version_of_a_delivered_operati
         here.await([&] { return here.cat.heard == "one two "; });
 
         // Afterwards all logs are equal, so no repair can help.
-        detail::node_access::objects(*here.cat.host).drop_all();
+        lose_log(here.cat);
         crdt::version_vector wrong;
         wrong.advance(kind == fault::cycle ? stranger : crdt::replica_id{8, 8}, 2);
         for (const speaker& each : here.speakers) {

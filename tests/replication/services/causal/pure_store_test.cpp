@@ -82,6 +82,20 @@ BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the
     BOOST_TEST(!mine.log().operations().begin()->second.timestamp.has_value());
 }
 
+BOOST_FIXTURE_TEST_CASE(a_counter_does_not_grow_while_a_member_is_absent, two_shops) {
+    here.partition({2});
+    auto sales = anns->open<crdt::pure_counter>("sales");
+    for (int round = 0; round < 200; ++round) {
+        (void)sales.publish(till::increment{1});
+        here.world.run_for(10ms);
+    }
+    (void)bobs->open<crdt::pure_counter>("sales").publish(till::increment{5});
+    BOOST_TEST((anns->service().stable().empty() && sales.log().operations().empty()));
+    here.heal();
+    here.settle();
+    BOOST_TEST((sales.value() == 205 && bobs->open<crdt::pure_counter>("sales").value() == 205));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_folded_counters_with_the_state, two_shops) {
     for (int round = 0; round < 3; ++round) {
         (void)anns->open<crdt::pure_counter>("sales").publish(till::increment{2});

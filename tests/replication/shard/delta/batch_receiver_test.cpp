@@ -163,9 +163,8 @@ BOOST_AUTO_TEST_CASE(changes_of_a_batch_that_failed_midway_are_published_after_a
     node.acks.link_down(node.now, node.peer.id);
     const net::monotonic_time due = node.uncovered.serve(node.now, false, false);
     BOOST_TEST((due != net::no_deadline));
-    node.uncovered.serve(due, false, false);
+    node.uncovered.serve(due - net::nanoseconds(1), false, false);
     BOOST_TEST(node.objects.pending() == 0U);
-    node.link_empty_peer(4);
     node.uncovered.serve(due, false, false);
     BOOST_TEST(node.objects.pending() == 1U);
 }

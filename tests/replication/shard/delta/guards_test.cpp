@@ -351,26 +351,6 @@ BOOST_AUTO_TEST_CASE(
     BOOST_TEST(bench.machine(1).joined().at(bench.replica(1)) > 0U);
 }
 
-BOOST_AUTO_TEST_CASE(no_objects_are_published_for_a_transfer_while_a_peer_may_still_send_a_watermark) {
-    lab bench(4, small_buffers());
-    fill(bench, 0, 100);
-    fill(bench, 1, 1);
-    flush_buffer(bench, 1);
-    begin_transfer(bench, 8);
-    bench.restart(0);
-    BOOST_TEST_REQUIRE(!bench.machine(1).is_covered());
-
-    bench.connect(2, 1);
-    bench.hold(2, 1);
-    bench.connect(3, 1);
-    bench.pass(100ms);
-    BOOST_TEST(bench.machine(3).is_receiving_transfer());
-    BOOST_TEST(bench.machine(1).counters().objects_published == 0U);
-    bench.hold(2, 1, false);
-    bench.pass(100ms);
-    BOOST_TEST(bench.objects(3).size() == bench.objects(1).size());
-}
-
 BOOST_AUTO_TEST_CASE(a_cancelled_transfer_does_not_end_the_one_in_the_other_direction) {
     lab bench(2, small_buffers());
     fill(bench, 0, 100);

@@ -36,9 +36,8 @@ bool has_first_basket(lab& bench, std::size_t node) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_transfers_its_state_if_no_complete_node_can) {
-    // Node 0 does not know `new_type`, and has skipped changes of that type. Node 1 knows the type, but has no peer
-    // with the complete state. So after a while, node 1 accepts the incomplete state of node 0.
+BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_sends_no_transfer_even_if_no_other_node_can) {
+    // Node 0 does not know `new_type`, and has skipped changes of that type. Node 1 knows the type.
     lab bench(2, small_buffers());
     fill(bench, 0, 10);
     announce(bench, 2, 0, {.types = {5}, .skipped = {new_type}});
@@ -47,7 +46,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_transfers_its_state_if_no_compl
     bench.settle();
     BOOST_TEST(!has_first_basket(bench, 1));
     bench.pass(15s);
-    BOOST_TEST(has_first_basket(bench, 1));
+    BOOST_TEST(!has_first_basket(bench, 1));
     BOOST_TEST_REQUIRE(bench.logged().size() == 1U);
     BOOST_TEST(bench.logged()[0].find("has skipped some objects or changes") != std::string::npos);
 }
@@ -85,9 +84,20 @@ BOOST_AUTO_TEST_CASE(a_transfer_is_cancelled_if_its_sender_has_skipped_changes_s
     BOOST_TEST(!has_first_basket(bench, 1));
 }
 
+BOOST_AUTO_TEST_CASE(a_transfer_is_cancelled_if_only_its_beginning_names_a_skipped_type) {
+    lab bench(2, small_buffers());
+    fill(bench, 0, 10);
+    bench.objects(0).skip_type(lab_types().at<crdt::pn_counter>().id());
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(bench.machine(0).counters().transfers_sent > 0U);
+    BOOST_TEST(!has_first_basket(bench, 1));
+}
+
 BOOST_AUTO_TEST_CASE(the_receiver_of_a_transfer_learns_which_types_are_missing) {
     lab bench(2, small_buffers());
     fill(bench, 0, 10);
+    bench.objects(0).skip_type(new_type);
     announce(bench, 2, 0, {.types = {5}, .skipped = {new_type}});
     announce(bench, 2, 1, {.types = {5}});
     bench.connect(0, 1);

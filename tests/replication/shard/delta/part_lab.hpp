@@ -63,12 +63,6 @@ struct part_lab : rejoin_host {
 
     bool is_receiving_transfer() const noexcept override { return false; }
 
-    [[nodiscard]] bool is_sending_transfer() const noexcept override { return false; }
-
-    [[nodiscard]] bool is_memory_short() const override { return false; }
-
-    bool has_backlog() const override { return false; }
-
     bool is_under_way(const batch_vector&) const override { return false; }
 
     void request_acks() noexcept override {}

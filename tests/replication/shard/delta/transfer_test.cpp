@@ -63,7 +63,7 @@ struct transfer_lab {
     peer_link& from = target.link(1);
     batch_sender sender{source.context, to, 1'000'000};
     transfer_progress interrupted;
-    outgoing_transfer outgoing{source.context, source.rejoin, sender, to, interrupted};
+    outgoing_transfer outgoing{source.context, sender, to, interrupted};
     incoming_transfer incoming{target.context, target.rejoin};
 };
 
@@ -241,7 +241,7 @@ struct uncovered_lab : part_lab {
         objects.join(entry.type, key_text(entry.key), entry.delta);
         link_empty_peer(4);
         whole.advance({3, 1}, 1);
-        uncovered.add({0});
+        uncovered.add(0, whole);
         uncovered.cover_by(whole, now);
         due = uncovered.serve(now, false, false);
     }
@@ -267,7 +267,7 @@ BOOST_AUTO_TEST_CASE(objects_are_published_one_batch_at_a_time) {
     node.options.batch_changes_max = 1;
     node.add("shelf", "tea");
     node.close();
-    node.uncovered.add({1});
+    node.uncovered.add(1, node.whole);
     // The last argument says that an earlier batch is still in flight.
     node.uncovered.serve(node.due, false, true);
     BOOST_TEST(node.objects.pending() == 0U);

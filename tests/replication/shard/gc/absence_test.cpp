@@ -1,12 +1,14 @@
-// Expiry and forgetting wait for every member, until an absent one pins too much memory and a majority goes on.
+// Expiry and forgetting wait for every member while there is room. A member that has missed them loses nothing.
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/types.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../../support/test_cluster.hpp"
+#include "../../from_environment.hpp"
 #include "../../shared_types.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -28,7 +30,7 @@ using namespace std::chrono_literals;
 using ids = std::vector<node_id>;
 using names = crdt::or_set<std::string>;
 using page = crdt::expiring<names>;
-using tally = crdt::folding_counter;
+using tally = crdt::resettable_counter;
 using price_list = crdt::lww_map<std::string, int>;
 
 constexpr std::size_t bound = 100'000;
@@ -47,12 +49,12 @@ void store(const test_node& peer, const std::string& key, std::size_t bytes, std
     stored.expire_after(lifetime);
 }
 
-/// Returns the text of errc::members_absent if the node refuses a write; otherwise, an empty string.
+/// Returns the text of errc::memory_full if the node refuses a write; otherwise, an empty string.
 [[nodiscard]] std::string refusal_of(const test_node& peer) {
     try {
         add(peer, "probe", "tea");
     } catch (const std::system_error& e) {
-        BOOST_TEST((e.code() == errc::members_absent));
+        BOOST_TEST((e.code() == errc::memory_full));
         return e.what();
     }
     return {};
@@ -76,6 +78,11 @@ struct cluster : test_cluster {
         }
         added.types.add<page>("page");
         added.types.add<tally>("tally");
+        added.types.add<map<std::string, counter>>("bills");
+        added.types.add<value<std::string>>("value");
+        added.types.add<set<std::string>>("default set");
+        added.types.add<map<std::string, std::string>>("map");
+        added.types.add<counter>("default counter");
         added.types.add<price_list>("price list");
         return added;
     }
@@ -88,6 +95,25 @@ struct cluster : test_cluster {
         world.run_for(30s);
     }
 
+    /// Removes more objects than fit into `bound`, so that the nodes forget without their absent members.
+    void force_collection(node_id id) {
+        for (std::size_t index = 0; index < bound / 100; ++index) {
+            absence_test::add(at(id), "filler " + std::to_string(index), "tea");
+            BOOST_TEST_REQUIRE(at(id)->open<names>("filler " + std::to_string(index)).remove());
+        }
+        world.run_for(10s);
+        BOOST_TEST_REQUIRE(gc(id).early_collections > 0U);
+    }
+
+    /// Makes a node's memory nearly full, and then writes to it for some seconds.
+    void press(node_id id) {
+        unstable::set_memory_gauge(*at(id), [] { return 15UL << 20; });
+        for (int round = 0; round < 30; ++round) {
+            absence_test::add(at(id), "probe", "tea");
+            world.run_for(100ms);
+        }
+    }
+
     const std::size_t founders;
 };
 
@@ -97,6 +123,10 @@ void with_disk(node_options& options) {
     options.tuning.durability.snapshot_after_bytes = 65'536;
 }
 
+void with_limit(node_options& options) {
+    options.memory_max = 16UL << 20;
+}
+
 void with_small_log(node_options& options) {
     options.tuning.delta.buffer_batches_max = 16;
     options.tuning.delta.window_bytes = options.tuning.delta.frames.frame_bytes_max = 8192;
@@ -104,7 +134,7 @@ void with_small_log(node_options& options) {
 }
 
 /// Node 3 writes while it is cut off, far more than its log holds. The others remove its earlier data, and forget that.
-void overflow_log_while_excluded(cluster& here) {
+void overflow_log_while_absent(cluster& here) {
     add(here[3], "basket", "old");
     count(here[3], 1000);
     here[3]->open<price_list>("prices").update(
@@ -130,22 +160,18 @@ void overflow_log_while_excluded(cluster& here) {
     here[1]->open<tally>("hits").remove();
     here[1]->open<price_list>("prices").update(
         [&](auto& map, auto& self) { return map.remove(self, "old", here[1]->stamp()); });
-    here.exceed_bound(1);
-    here.world.run_for(100s);
-    BOOST_TEST_REQUIRE(here[1]->status().objects == 0U);
-    BOOST_TEST(here.gc(3).unsent_deltas == 3U);
+    here.force_collection(1);
+    const object_store& objects = unstable::objects(*here[1]);
+    BOOST_TEST_REQUIRE(objects.find_object(objects.types().at<names>(), "basket") == nullptr);
 }
 
-void expect_exact_handover(cluster& here) {
+void expect_exact_return(cluster& here) {
     here.world.rejoin(here.machine(3));
     here.world.run_for(20s);
-    BOOST_TEST(here.gc(3).reloads == 1U);
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 300U);
         BOOST_TEST(here[id]->open<tally>("hits")->value() == 300);
         BOOST_TEST(here[id]->open<price_list>("prices")->size() == 1U);
-        BOOST_TEST(here[id]->status().delta.stale_handovers == 0U);
-        BOOST_TEST(here.gc(id).unsent_deltas == 0U);
     }
 }
 
@@ -157,18 +183,16 @@ void fill_basket(cluster& here, node_id id, const std::string& prefix) {
     }
 }
 
-/// Five nodes, of which 1 to 3 have excluded 4 and 5. These two still reach each other.
+/// Five nodes, of which 1 to 3 have gone on without 4 and 5. These two still reach each other.
 struct divided_cluster : cluster {
     divided_cluster() : cluster(5, with_small_log) {
-        // A node can only be stale if it shares some history with the others.
         count(at(1), 1);
         world.run_for(1s);
         for (const node_id id : {1, 2, 3}) {
             world.cut(machine(id), machine(4));
             world.cut(machine(id), machine(5));
         }
-        exceed_bound(1);
-        BOOST_TEST_REQUIRE(gc(1).excluded == (ids{4, 5}));
+        force_collection(1);
     }
 
     void bring_back(node_id returning) {
@@ -188,7 +212,7 @@ struct divided_cluster : cluster {
         bring_back(4);
         BOOST_TEST_REQUIRE(at(1)->open<names>("basket")->size() >= 100U);
         at(1)->open<names>("basket").remove();
-        world.run_for(30s);
+        force_collection(1);
         bring_back(5);
     }
 };
@@ -260,13 +284,16 @@ BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the
     here.world.start(here.machine(1));
     here.world.run_for(15s);
     here.exceed_bound(2);
-    BOOST_TEST(here[1].has_said("expected 2 other nodes, found 1"));
+    BOOST_TEST(here[1].has_said("no longer waits for 1 of the dialled peers"));
     BOOST_TEST(here[2]->status().objects == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disagree) {
+BOOST_AUTO_TEST_CASE(a_majority_that_is_out_of_memory_goes_on_although_its_clocks_disagree) {
     for (const std::chrono::seconds error : {3600s, 10s, -3600s}) {
-        cluster here(3, with_disk);
+        cluster here(3, [](node_options& options) {
+            with_disk(options);
+            with_limit(options);
+        });
         store(here[1], "session", 10, 30min);
         here.world.run_for(3s);
         for (const node_id id : {1, 2, 3}) {
@@ -279,8 +306,10 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
         here.world.run_for(30s);
         BOOST_TEST(here[1]->admin().is_time_provisional());
         here.exceed_bound(1);
-        BOOST_TEST(here.gc(1).excluded == ids{3});
-        BOOST_TEST(here[1]->status().objects == 1U);
+        for (int round = 0; round < 5; ++round) {
+            here.press(1);
+        }
+        BOOST_TEST(here.gc(1).early_expirations == 1U);
         here.world.start(here.machine(3));
         here.world.run_for(30s);
         for (const node_id id : {1, 2, 3}) {
@@ -298,7 +327,7 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
     here[1]->open<names>("basket").remove();
     here.world.run_for(30s);
     BOOST_TEST(here.gc(1).removed_objects == 1U);
-    for (std::size_t index = 0; index < bound / 200; ++index) {
+    for (std::size_t index = 0; index < bound / 100; ++index) {
         store(here[1], std::to_string(index) + std::string(200, 'k'), 1, 1s);
     }
     here.world.run_for(60s);
@@ -314,22 +343,41 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
-    for (const node_id down : {1, 3}) {
-        cluster here(3, [&](node_options& options) { options.members = down == 1 ? ids{1, 2, 3} : ids{}; });
-        here.world.kill(here.machine(down));
-        for (int second = 0; second < 100; ++second) {
-            store(here[2], std::to_string(second), bound / 10, 2s);
-            here.world.run_for(1s);
-            BOOST_TEST_REQUIRE(here[2]->status().objects < 25U);
-        }
-        BOOST_TEST(here.gc(2).excluded == ids{down});
-        BOOST_TEST(here[2].has_said("a majority goes on without node " + std::to_string(down)));
-        BOOST_TEST(here[2]->admin().acknowledged(here[2]->mark(), consistency_level::all).value.missing ==
-                   ids{down});
-        here.world.start(here.machine(down));
+BOOST_AUTO_TEST_CASE(the_survivors_take_ten_times_their_limit_and_refuse_nothing) {
+    for (const auto& [size, dead] :
+         {std::pair(3U, 1U), std::pair(3U, 3U), std::pair(2U, 1U), std::pair(2U, 2U)}) {
+        constexpr std::size_t limit = 16UL << 20;
+        cluster here(size, [](node_options& options) {
+            options.memory_max = limit;
+            options.gc.pinned_bytes_max = 0;
+        });
         here.world.run_for(5s);
-        BOOST_TEST(here.gc(2).excluded.empty());
+        here.world.kill(here.machine(dead));
+        const std::string text(30'000, 'x');
+        for (std::size_t step = 0; 3 * step * text.size() < 10 * limit; ++step) {
+            // The survivors take turns, so each removes counts of the other, too.
+            const test_node& writer = here[(dead + step % (size - 1)) % size + 1];
+            const auto use = [&]<class T>(std::type_identity<T>, auto edit) {
+                object<T> written = writer->open<T>(std::to_string(step));
+                written.update(edit);
+                if (step % 4 < 2) {
+                    written.expire_after(100ms);
+                }
+                if (step >= 7 && (step - 7) % 4 >= 2) {
+                    BOOST_TEST_REQUIRE(writer->open<T>(std::to_string(step - 7)).remove());
+                }
+            };
+            use(std::type_identity<value<std::string>>(), [&](auto edited) { edited.set(text); });
+            use(std::type_identity<set<std::string>>(), [&](auto edited) { edited.add(text); });
+            use(std::type_identity<map<std::string, std::string>>(),
+                [&](auto edited) { edited.put("key", text); });
+            use(std::type_identity<counter>(), [](auto edited) { edited.increment(); });
+            here.world.run_for(5ms);
+        }
+        const auto has_warned = [](const test_node& each) {
+            return each.has_said("expiry goes on without");
+        };
+        BOOST_TEST(std::ranges::any_of(here.nodes(), has_warned));
     }
 }
 
@@ -348,119 +396,135 @@ BOOST_AUTO_TEST_CASE(below_the_bound_an_absent_member_is_awaited_and_named) {
     BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(removal_records_inside_an_object_count_as_pinned) {
-    cluster here(3);
+BOOST_AUTO_TEST_CASE(a_type_that_needs_all_members_refuses_writes_at_the_limit_and_names_the_absent_one) {
+    cluster here(3, with_limit);
     here.world.kill(here.machine(3));
-    for (int index = 0; index < 200; ++index) {
-        here[1]->open<price_list>("prices").update([&](auto& map, auto& self) {
-            return map.remove(self, std::to_string(index) + std::string(1000, 'x'), here[1]->stamp());
+    for (int index = 0; index < 2000 && refusal_of(here[1]).empty(); ++index) {
+        here[1]->open<price_list>(std::to_string(index)).update([&](auto& map, auto& self) {
+            return map.remove(self, std::string(100'000, 'x'), here[1]->stamp());
         });
+        here.world.run_for(100ms);
     }
-    here.world.run_for(70s);
-    BOOST_TEST(here.gc(1).excluded == ids{3});
-}
-
-BOOST_AUTO_TEST_CASE(a_program_that_is_short_of_memory_lowers_the_bound) {
-    cluster here(3, [](node_options& options) {
-        options.memory_max = 16UL << 20;
-        options.gc.pinned_bytes_max = 0;
-    });
-    here.world.kill(here.machine(3));
-    store(here[1], "page", 1UL << 20, 1s);
+    BOOST_TEST(refusal_of(here[1]).find("absent node 3") != std::string::npos);
+    BOOST_TEST(here.gc(1).blocked_by == 3U);
+    here.world.start(here.machine(3));
     here.world.run_for(20s);
-    BOOST_TEST(here.gc(1).excluded.empty());
-    unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
-    here.world.run_for(3s);
-    BOOST_TEST(here.gc(1).excluded == ids{3});
-}
-
-BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_is_nearly_full) {
-    cluster here(3, [](node_options& options) {
-        options.memory_max = 16UL << 20;
-        options.tuning.gc.absence_min = 60s;
-    });
-    unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
-    here.world.kill(here.machine(3));
-    store(here[1], "page", 1UL << 20, 1s);
-    here.world.run_for(20s);
-    BOOST_TEST(here.gc(1).excluded.empty());
-    unstable::set_memory_gauge(*here[1], [] { return 15UL << 20; });
-    here.world.run_for(3s);
-    BOOST_TEST(here.gc(1).excluded == ids{3});
-}
-
-BOOST_AUTO_TEST_CASE(a_member_that_another_node_reaches_is_not_excluded) {
-    cluster here(5);
-    here.world.kill(here.machine(5));
-    for (const node_id id : {1, 2}) {
-        here.world.cut(here.machine(id), here.machine(4));
-    }
-    here.exceed_bound(1);
-    here.world.run_for(30s);
-    BOOST_TEST(here.gc(1).excluded == ids{5});
-    BOOST_TEST(!here[1].has_said("goes on without node 4"));
-}
-
-BOOST_AUTO_TEST_CASE(a_minority_refuses_writes_and_names_the_absent_members) {
-    cluster here(5);
-    here.world.kill(here.machine(4));
-    here.world.kill(here.machine(5));
-    here.exceed_bound(1);
-    BOOST_TEST(here.gc(1).excluded == (ids{4, 5}));
-    // Nodes 1 and 2 are a majority of the remaining three, but the excluded members still count.
-    here.world.kill(here.machine(3));
-    here.exceed_bound(1);
-    BOOST_TEST(here.gc(1).excluded == (ids{4, 5}));
-    BOOST_TEST(refusal_of(here[1]).find("absence of node 3") != std::string::npos);
-    here.world.start(here.machine(5));
-    here.world.run_for(30s);
-    BOOST_TEST(here.gc(1).excluded == (ids{3, 4}));
     BOOST_TEST(refusal_of(here[1]) == "");
 }
 
-BOOST_AUTO_TEST_CASE(the_isolated_centre_of_a_star_is_no_majority) {
-    cluster here(3, [](node_options& options) { options.peers = {"10.0.0.1:7000"}; });
-    here.world.isolate(here.machine(1));
-    here.exceed_bound(1);
-    BOOST_TEST(refusal_of(here[1]).find("absence of nodes 2, 3") != std::string::npos);
+BOOST_AUTO_TEST_CASE(only_a_write_that_finds_the_memory_nearly_full_causes_an_early_expiry) {
+    cluster here(3, with_limit);
+    here.world.kill(here.machine(3));
+    store(here[1], "page", 1UL << 20, 1s);
+    unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
+    BOOST_TEST(refusal_of(here[1]) == "");
+    here.world.run_for(20s);
+    unstable::set_memory_gauge(*here[1], [] { return 15UL << 20; });
+    here.world.run_for(20s);
+    BOOST_TEST(here.gc(1).expired_objects == 0U);
+    here.press(1);
+    BOOST_TEST(here.gc(1).early_expirations == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(nodes_that_only_passed_through_do_not_count) {
-    for (const std::uint64_t size : {2, 3}) {
-        cluster here(size);
-        while (here.nodes().size() < 6) {
-            const test_node& visitor = here.add_peer();
-            here.world.run_for(2s);
-            here.world.kill(visitor.machine());
+BOOST_AUTO_TEST_CASE(a_gauge_that_wavers_around_a_threshold_does_not_hold_the_loop) {
+    cluster here(3, with_limit);
+    here.world.kill(here.machine(3));
+    std::size_t readings = 0;
+    for (std::size_t period = 2; period < 12; ++period) {
+        // A real gauge does that when the collector's own allocations cross the threshold.
+        unstable::set_memory_gauge(*here[1], [&readings, period] {
+            return ++readings < 100'000 && readings % period == 0 ? 15UL << 20 : 1UL << 20;
+        });
+        for (int round = 0; round < 10; ++round) {
+            add(here[1], "basket", std::string(20'000, 'x'));
+            BOOST_TEST_REQUIRE(here[1]->open<names>("basket").remove());
+            here.world.run_for(300ms);
         }
-        here.world.kill(here.machine(3));
-        here.exceed_bound(1);
-        BOOST_TEST(here.gc(1).excluded == (ids{3, 4, 5, 6}));
-        BOOST_TEST(here[1]->status().objects == 0U);
     }
+    unstable::set_memory_gauge(*here[1],
+                               [&readings] { return ++readings % 2 == 0 ? 15UL << 20 : 1UL << 20; });
+    const bool is_short = unstable::is_memory_short(*here[1]);
+    BOOST_TEST(unstable::is_memory_short(*here[1]) == is_short);
+    BOOST_TEST(readings < 100'000U);
+    unstable::set_memory_gauge(*here[1], nullptr);
 }
 
-BOOST_AUTO_TEST_CASE(refusing_writes_keeps_the_renewals_of_an_absent_member) {
-    cluster here(3, [](node_options& options) { options.gc.on_absence = absence_policy::refuse_writes; });
+BOOST_AUTO_TEST_CASE(a_minority_expires_nothing_that_a_majority_may_have_renewed) {
+    cluster here(3, with_limit);
+    store(here[1], "session", 10, 10s);
+    here.world.run_for(1s);
+    here.world.isolate(here.machine(1));
+    BOOST_TEST(here[3]->open<page>("session").persist());
+    here.world.run_for(20s);
+    here.press(1);
+    BOOST_TEST(here.gc(1).expired_objects == 0U);
+    here.world.rejoin(here.machine(1));
+    here.world.run_for(20s);
+    BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_renewal_that_only_a_minority_has_seen_is_counted_if_it_comes_too_late) {
+    cluster here(3, with_limit);
     store(here[1], "session", 10, 10s);
     here.world.run_for(1s);
     here.world.isolate(here.machine(3));
-    BOOST_TEST(here[3]->open<page>("session").persist());
-    here.exceed_bound(1);
-    BOOST_TEST(refusal_of(here[2]).find("absence of node 3") != std::string::npos);
+    BOOST_TEST(here[3]->open<page>("session").expire_after(1h));
+    here.world.run_for(20s);
+    here.press(1);
     here.world.rejoin(here.machine(3));
     here.world.run_for(20s);
-    BOOST_TEST(refusal_of(here[2]) == "");
-    BOOST_TEST(here[2]->open<page>("session")->size() == 1U);
+    BOOST_TEST(here.gc(1).late_renewals + here.gc(3).late_renewals > 0U);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<page>("session")->size() == 0U);
+        BOOST_TEST(here.gc(id).removed_objects == 0U);
+    }
 }
 
-BOOST_AUTO_TEST_CASE(an_excluded_member_hands_over_only_what_the_others_never_joined) {
+BOOST_AUTO_TEST_CASE(a_write_of_an_absent_member_to_an_expired_object_expires_too) {
+    cluster here(3, with_limit);
+    store(here[1], "window", 10, 10s);
+    here.world.run_for(1s);
+    here.world.isolate(here.machine(3));
+    here[3]->open<page>("window").update([](auto set) { set.add("hit"); });
+    here.world.run_for(20s);
+    here.press(1);
+    BOOST_TEST_REQUIRE(here.gc(1).early_expirations == 1U);
+    here.force_collection(1);
+    here.world.rejoin(here.machine(3));
+    here.world.run_for(20s);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<page>("window")->size() == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_count_stays_removed_when_its_absent_writer_counts_on) {
     cluster here(3, with_small_log);
-    overflow_log_while_excluded(here);
-    expect_exact_handover(here);
+    const auto bill = [&](node_id id, std::int64_t units) {
+        here[id]->open<map<std::string, counter>>("bills").update(
+            [&](auto bills) { bills.update("ann", [&](auto owed) { owed.increment(units); }); });
+    };
+    bill(3, 100);
+    here.world.run_for(1s);
+    here.world.isolate(here.machine(3));
+    bill(3, 1);
+    here[1]->open<map<std::string, counter>>("bills").update([](auto bills) { bills.remove("ann"); });
+    here.force_collection(1);
+    here.world.run_for(70s);
+    here.world.rejoin(here.machine(3));
+    here.world.run_for(20s);
+    for (const node_id id : {1, 2, 3}) {
+        const auto bills = here[id]->open<map<std::string, counter>>("bills");
+        BOOST_TEST(bills->find("ann")->value() == 1);
+    }
 }
 
-BOOST_AUTO_TEST_CASE(unsent_changes_survive_a_restart) {
+BOOST_AUTO_TEST_CASE(a_returning_member_keeps_its_own_writes_and_brings_nothing_back) {
+    cluster here(3, with_small_log);
+    overflow_log_while_absent(here);
+    expect_exact_return(here);
+}
+
+BOOST_AUTO_TEST_CASE(the_same_holds_after_a_restart_of_all) {
     // The restart replays the whole journal, or reads a snapshot from the middle or from the end of the writes.
     for (const std::uint64_t snapshot_after : {1UL << 30, 65'536UL, 4096UL}) {
         cluster here(3, [&](node_options& options) {
@@ -472,73 +536,120 @@ BOOST_AUTO_TEST_CASE(unsent_changes_survive_a_restart) {
             count(here[3], 1000);
             here.world.run_for(10ms);
         }
-        overflow_log_while_excluded(here);
-        here.world.lose_power(here.machine(3));
+        overflow_log_while_absent(here);
+        here.black_out();
         here.world.run_for(1s);
-        here.world.start(here.machine(3));
+        here.start_machines();
         here.world.run_for(15s);
-        expect_exact_handover(here);
+        expect_exact_return(here);
     }
 }
 
-BOOST_AUTO_TEST_CASE(unsent_changes_are_dropped_once_the_others_have_them) {
+BOOST_AUTO_TEST_CASE(a_returning_member_serves_throughout) {
     cluster here(3, with_small_log);
-    here.world.isolate(here.machine(3));
-    for (int index = 0; index < 200; ++index) {
-        add(here[3], std::to_string(index), "tea");
-        add(here[1], std::to_string(index), "tea");
-        here.world.run_for(10ms);
-    }
-    BOOST_TEST(here.gc(3).unsent_deltas > 0U);
-    BOOST_TEST(here.gc(1).unsent_deltas == 0U);
+    add(here[1], "kept", "tea");
+    overflow_log_while_absent(here);
     here.world.rejoin(here.machine(3));
-    here.world.run_for(20s);
-    BOOST_TEST(here.gc(3).unsent_deltas == 0U);
+    for (int step = 0; step < 2000; ++step) {
+        BOOST_TEST_REQUIRE((!here[3]->is_loading() && here[3]->open<names>("kept")->contains("tea")));
+        BOOST_TEST_REQUIRE(refusal_of(here[3]) == "");
+        here.world.run_for(5ms);
+    }
+    BOOST_TEST(here[3]->open<names>("basket")->size() == 300U);
 }
 
-BOOST_AUTO_TEST_CASE(a_replay_drops_the_unsent_changes_of_an_earlier_absence) {
-    cluster here(3, [](node_options& options) {
-        with_small_log(options);
-        with_disk(options);
-        options.tuning.durability.snapshot_after_bytes = 1UL << 30;
-    });
-    here.world.isolate(here.machine(3));
-    fill_basket(here, 3, "earlier");
-    here.world.rejoin(here.machine(3));
+// PHOENIX_TEST_CASES sets the number of keys, in thousands.
+BOOST_AUTO_TEST_CASE(after_a_minute_a_large_store_serves_throughout_and_gets_only_what_differs) {
+    const std::uint64_t keys = 1000 * from_environment("PHOENIX_TEST_CASES", 20);
+    cluster here(3, [](node_options& options) { options.tuning.delta.buffer_batches_max = 64; });
+    const auto open = [&](node_id id, std::uint64_t key) {
+        return here[id]->open<value<std::string>>(std::to_string(key));
+    };
+    const auto read = [&](node_id id, std::uint64_t key) {
+        const auto found = open(id, key);
+        return found->get() != nullptr ? *found->get() : "";
+    };
+    const auto write = [&](node_id id, std::uint64_t key, const std::string& text) {
+        open(id, key).update([&](auto edited) { edited.set(text); });
+    };
+    for (std::uint64_t key = 0; key < keys; ++key) {
+        write(1, key, std::to_string(key * 0x9E37'79B9'7F4A'7C15));
+        here.world.run_for(key % 500 == 499 ? 20ms : 0ms);
+    }
     here.world.run_for(20s);
-    here[3]->open<names>("basket").remove();
-    overflow_log_while_excluded(here);
-    here.world.lose_power(here.machine(3));
+    BOOST_TEST_REQUIRE(here[3]->status().objects == keys);
+    const std::uint64_t whole = here.world.counted().bytes / 2;
+
+    for (const bool forgets : {false, true}) {
+        const std::uint64_t first = forgets ? 300 : 0;
+        here.world.isolate(here.machine(3));
+        // Each side makes more batches than its log holds.
+        for (std::uint64_t key = first; key < first + 300; key += 3) {
+            write(1, key, "majority");
+            write(3, key + 1, "minority");
+            BOOST_TEST_REQUIRE(open(1, key + 2).remove());
+            here.world.run_for(600ms);
+        }
+        if (forgets) {
+            here.force_collection(1);
+        }
+        BOOST_TEST_REQUIRE((here.gc(1).early_collections > 0) == forgets);
+        const std::uint64_t before = here.world.counted().bytes;
+        here.world.rejoin(here.machine(3));
+        const auto is_repaired = [&] {
+            return read(3, first + 297) == "majority" && read(1, first + 298) == "minority" &&
+                   read(3, first + 299).empty();
+        };
+        std::uint64_t sent = 0;
+        for (std::uint64_t step = 0; step < 600; ++step) {
+            BOOST_TEST_REQUIRE((!here[3]->is_loading() && !read(3, keys - 1 - step * (keys / 1000)).empty()));
+            BOOST_TEST_REQUIRE(refusal_of(here[3]) == "");
+            here.world.run_for(50ms);
+            sent = sent == 0 && is_repaired() ? here.world.counted().bytes - before : sent;
+        }
+        for (std::uint64_t key = first; key < first + 300; key += 3) {
+            BOOST_TEST_REQUIRE((read(3, key) == "majority" && read(2, key + 1) == "minority"));
+            BOOST_TEST_REQUIRE(read(3, key + 2).empty());
+        }
+        const std::uint64_t in_all = here.world.counted().bytes - before;
+        BOOST_TEST_MESSAGE("one copy: " << whole << " bytes; until repaired: " << sent
+                                        << "; in 30 s: " << in_all);
+        BOOST_TEST((forgets || sent < whole / 4));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(both_sides_of_a_partition_may_forget) {
+    cluster here(3, with_small_log);
+    for (const char* const key : {"left", "right", "kept"}) {
+        add(here[2], key, "tea");
+    }
     here.world.run_for(1s);
-    here.world.start(here.machine(3));
-    here.world.run_for(15s);
-    expect_exact_handover(here);
-}
-
-BOOST_AUTO_TEST_CASE(changes_that_another_node_of_the_minority_has_handed_over_are_not_repeated) {
-    divided_cluster here;
-    here.return_separately();
-    BOOST_TEST(here[1]->open<names>("basket")->size() == 100U);
-    BOOST_TEST(here[5]->status().delta.stale_handovers == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(joined_deltas_that_overlap_the_state_of_the_others_cause_a_warning) {
-    divided_cluster here;
-    // Each lost link ends an interval, until their number reaches its limit.
-    for (int round = 0; round < 9; ++round) {
-        fill_basket(here, 5, "round");
-        here.world.cut(here.machine(4), here.machine(5));
-        here.world.run_for(15s);
-        here.world.heal(here.machine(4), here.machine(5));
-        here.world.run_for(15s);
+    here.world.isolate(here.machine(3));
+    BOOST_TEST(here[1]->open<names>("left").remove());
+    BOOST_TEST(here[3]->open<names>("right").remove());
+    for (const node_id id : {1, 3}) {
+        fill_basket(here, id, std::to_string(id) + ":");
+        here.force_collection(id);
+        BOOST_TEST_REQUIRE(here[id]->status().objects == 3U);
     }
-    here.return_separately();
-    BOOST_TEST(here[5].has_said("already has a part"));
-    BOOST_TEST(here[5]->status().delta.stale_handovers > 0U);
-    BOOST_TEST(here[1]->open<names>("basket")->size() >= 100U);
+    here.world.rejoin(here.machine(3));
+    here.world.run_for(20s);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<names>("basket")->size() == 200U);
+        BOOST_TEST(here[id]->open<names>("kept")->size() == 1U);
+        BOOST_TEST(here[id]->status().objects == 2U);
+    }
 }
 
-BOOST_AUTO_TEST_CASE(changes_that_came_in_a_transfer_are_handed_over_as_whole_objects) {
+BOOST_AUTO_TEST_CASE(changes_that_another_node_of_the_minority_has_brought_stay_removed) {
+    divided_cluster here;
+    here.return_separately();
+    for (const node_id id : {1, 2, 3, 4, 5}) {
+        BOOST_TEST(here[id]->open<names>("basket")->size() == 100U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(changes_that_came_in_a_transfer_outlive_their_writer) {
     divided_cluster here;
     here.world.cut(here.machine(4), here.machine(5));
     here.world.run_for(20s);
@@ -547,7 +658,6 @@ BOOST_AUTO_TEST_CASE(changes_that_came_in_a_transfer_are_handed_over_as_whole_ob
     here.world.run_for(20s);
     here.world.kill(here.machine(5));
     here.bring_back(4);
-    BOOST_TEST(here[4].has_said("hands over whole objects"));
     for (const node_id id : {1, 2, 3, 4}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 100U);
     }

@@ -1,7 +1,7 @@
 // Nodes forget removed objects and former incarnations, but only when no member can bring them back any more.
 #include <phoenix/crdt/expiring.hpp>
-#include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
@@ -26,7 +26,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using names = crdt::or_set<std::string>;
-using tally = crdt::folding_counter;
+using tally = crdt::resettable_counter;
 using timed_tally = crdt::expiring<tally>;
 using price_list = crdt::lww_map<std::string, int>;
 using item_list = crdt::sequence<char>;
@@ -43,9 +43,9 @@ void count(const test_node& peer, std::int64_t amount = 1) {
     return peer->open<tally>("hits")->value();
 }
 
+/// Returns the number of entries in the counter. A fold leaves two: its sum, and the share that anchors it.
 [[nodiscard]] std::size_t shares(const test_node& peer) {
-    // The second byte of the encoding is the number of shares (the replicas' contributions to the counter).
-    return std::to_integer<std::size_t>(crdt::encode(*peer->open<tally>("hits")).at(1));
+    return peer->open<tally>("hits")->live().count();
 }
 
 /// Three nodes that dial each other, and have finished loading.
@@ -66,12 +66,11 @@ struct trio : test_cluster {
         world.run_for(4s);
     }
 
-    /// Isolates node 3, and removes it from the member list.
-    void send_away(departure kind = departure::for_now) {
+    /// Isolates node 3.
+    void send_away() {
         world.run_for(1s);
         world.isolate(at(3).machine());
         world.run_for(7s);
-        BOOST_TEST(forget(at(1), 3, kind, removal_mode::forced).is_ok());
     }
 
     void let_return() {
@@ -86,6 +85,11 @@ struct trio : test_cluster {
     }
 };
 
+/// The node keeps no tombstones for absent members.
+void without_room(node_options& options) {
+    options.gc.pinned_bytes_max = 1;
+}
+
 void with_disk(node_options& options) {
     options.directory = "/";
     options.tuning.durability.journal.segment_bytes = 16'384;
@@ -93,7 +97,7 @@ void with_disk(node_options& options) {
 }
 
 /// Node 3 removes two objects of node 1, and is then isolated. Node 1 loses power, so only node 3 keeps the batches
-/// that added the objects. The other nodes get the removals, drop node 3 from the member list, and forget the removals.
+/// that added the objects. The other nodes get only the removals.
 void leave_additions_with_absent_remover(trio& here) {
     here.world.clog(here[1].machine(), here[2].machine());
     add(here[1], "basket");
@@ -108,9 +112,8 @@ void leave_additions_with_absent_remover(trio& here) {
     here.world.unclog(here[1].machine(), here[2].machine());
     here.restart_and_load(1);
     BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
-    BOOST_TEST(here.forget(here[2], 3).is_ok());
     here.world.run_for(10s);
-    BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
+    BOOST_TEST_REQUIRE(here[2]->status().gc.removed_objects == 2U);
 }
 
 /// Node 1 adds the objects "0" to "19", each in a batch of its own.
@@ -132,7 +135,7 @@ void interrupt_transfer(trio& here) {
     BOOST_TEST_REQUIRE(here[3]->status().has.empty());
 }
 
-/// Node 1 is isolated and taken off the member list while it sends the other nodes their first objects. They then
+/// Node 1 is isolated while it sends the other nodes their first objects. They then
 /// remove the objects "0" and "hits", although only node 1 has the batches that added them.
 void remove_objects_of_absent_batches(trio& here) {
     here.world.kill(here[2].machine());
@@ -146,42 +149,23 @@ void remove_objects_of_absent_batches(trio& here) {
     here.world.run_for(60s);
     // The node that took the transfer is not the only one that must know of the missing batches.
     here.restart_and_load(3);
-    BOOST_TEST_REQUIRE(here.forget(here[2], 1).is_ok());
     BOOST_TEST_REQUIRE(here[2]->open<names>("0").remove());
     BOOST_TEST_REQUIRE(here[2]->open<tally>("hits").remove());
     here.world.run_for(20s);
 }
 
 void with_slow_transfers(node_options& options) {
+    without_room(options);
     options.tuning.delta.buffer_batches_max = 2;
     options.tuning.delta.transfer_window_bytes = 1;
     // The nodes open with the part of a transfer that they have received.
     options.life.starts_leniently = true;
 }
 
-void with_disk_on_third(node_options& options) {
-    if (options.id == 3) {
-        with_disk(options);
-    }
-}
-
-/// Node 3 returns, hands over the object "durable", and drops its state. Then the other nodes die.
-void lose_peers_during_reload(trio& here) {
-    add(here[1], "basket");
-    here.send_away();
-    here[1]->open<names>("basket").remove();
-    add(here[3], "durable");
-    here.world.run_for(5s);
-    here.world.rejoin(here[3].machine());
-    here.await([&] { return here[3]->status().gc.reloads == 1; }, 15s);
-    here.world.kill(here[1].machine());
-    here.world.kill(here[2].machine());
-}
-
 } // namespace
 
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
-    trio here;
+    trio here([](node_options& options) { options.tuning.gc.search_interval = 1s; });
     for (int life = 0; life < 10; ++life) {
         count(here[1]);
         add(here[1], "kept");
@@ -193,12 +177,12 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     BOOST_TEST(here.all_have(2));
     for (const test_node& each : here.nodes()) {
         BOOST_TEST(counted(each) == 10);
-        BOOST_TEST(shares(each) == 1U);
-        BOOST_TEST(each->open<names>("kept")->context().count() == 1U);
+        BOOST_TEST(shares(each) == 2U);
+        BOOST_TEST(each->open<names>("kept")->context().slot_count() == 1U);
     }
 }
 
-/// A removal is not forgotten while a member lacks it, however long that member is unreachable.
+/// While there is room, a removal is not forgotten before a member has it, however long that member is unreachable.
 BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     trio here;
     add(here[1], "basket");
@@ -214,7 +198,6 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     here.let_return();
     BOOST_TEST(here.all_have(0));
     BOOST_TEST(here[1]->status().gc.blocked_by == 0U);
-    BOOST_TEST(here[3]->status().gc.reloads == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
@@ -229,12 +212,12 @@ BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
         }
     }
     BOOST_TEST(counted(here[2]) == 15'003);
-    BOOST_TEST(shares(here[2]) == 2U);
+    BOOST_TEST(shares(here[2]) == 3U);
 }
 
 /// Node 3 returns after the others have forgotten some removals. Its new writes survive; the removed data stays gone.
 BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
-    trio here;
+    trio here(without_room);
     add(here[3], "basket", "old");
     count(here[3], 5);
     here.send_away();
@@ -243,7 +226,8 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
     add(here[3], "basket", "new");
     count(here[3], 2);
     here.world.run_for(2s);
-    BOOST_TEST(here[2]->status().objects == 0U);
+    // The counter keeps a floor for its absent writer.
+    BOOST_TEST(here[2]->status().objects == 1U);
     const crdt::replica_id before = here[3]->self();
     here.let_return();
     for (const test_node& each : here.nodes()) {
@@ -251,25 +235,23 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
         BOOST_TEST(each->open<names>("basket")->contains("new"));
         BOOST_TEST(counted(each) == 2);
     }
-    BOOST_TEST(here[3]->status().gc.reloads == 1U);
-    BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
+    BOOST_TEST((here[3]->self() == before && !here[3]->is_loading()));
 }
 
 BOOST_AUTO_TEST_CASE(a_removal_that_arrived_before_the_addition_still_applies_after_the_remover_returns) {
-    for (const bool must_load_again : {false, true}) {
-        trio here;
+    for (const bool forgets_other : {false, true}) {
+        trio here(without_room);
         leave_additions_with_absent_remover(here);
-        if (must_load_again) {
+        if (forgets_other) {
             add(here[1], "other");
             here[1]->open<names>("other").remove();
         }
         here.let_return();
         BOOST_TEST(here.all_have(0));
-        BOOST_TEST(here[3]->status().gc.reloads == (must_load_again ? 1U : 0U));
     }
 }
 
-BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
+BOOST_AUTO_TEST_CASE(such_a_removal_applies_at_a_peer_that_is_still_loading) {
     trio here([](node_options& options) { options.tuning.loading.links_max_beside_open = 10s; });
     leave_additions_with_absent_remover(here);
     here.restart_and_load(1);
@@ -280,8 +262,11 @@ BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
     BOOST_TEST(here.all_have(0));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
-    trio here([](node_options& options) { options.tuning.delta.buffer_batches_max = 2; });
+BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_brings_only_its_own_data) {
+    trio here([](node_options& options) {
+        without_room(options);
+        options.tuning.delta.buffer_batches_max = 2;
+    });
     add(here[1], "basket", "old");
     add(here[1], "untouched");
     here.send_away();
@@ -292,7 +277,6 @@ BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_d
         here.world.run_for(100ms);
     }
     here.let_return();
-    BOOST_TEST(!here[3].has_said("hands over whole objects"));
     BOOST_TEST(here.all_have(1));
     BOOST_TEST(here[2]->open<names>("basket")->size() == 10U);
     BOOST_TEST(here[3]->open<names>("basket")->size() == 10U);
@@ -303,7 +287,6 @@ BOOST_AUTO_TEST_CASE(a_returning_node_does_not_publish_removed_objects_of_an_int
         BOOST_TEST_CONTEXT("is_stopping: " << is_stopping) {
             trio here(with_slow_transfers);
             interrupt_transfer(here);
-            BOOST_TEST(here.forget(here[1], 3).is_ok());
             for (int i = 0; i < 20; ++i) {
                 here[1]->open<names>(std::to_string(i)).remove();
             }
@@ -336,6 +319,7 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
 /// The returning node has received the batches from their author, and is the only one that still has them.
 BOOST_AUTO_TEST_CASE(a_returning_node_restores_only_the_objects_that_an_interrupted_transfer_had_missed) {
     trio here([](node_options& options) {
+        without_room(options);
         if (options.id == 1) {
             with_slow_transfers(options);
         }
@@ -378,62 +362,17 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     BOOST_TEST(here[2]->open<names>("basket").remove());
     here.world.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
-    BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
-    BOOST_TEST((here[3]->status().gc.waiting > 20s));
     BOOST_TEST(here.forget(here[2], 1, departure::with_loss).is_ok());
-    here.world.run_for(5s);
+    here.world.run_for(40s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
-    trio here(with_disk_on_third);
-    lose_peers_during_reload(here);
-    here.world.run_for(15s);
-    BOOST_TEST(here[3]->is_loading());
-    // The peers return empty.
-    here.world.start(here[1].machine());
-    here.world.start(here[2].machine());
-    here.world.run_for(15s);
-    BOOST_TEST(here[3].has_said("restart it"));
-    BOOST_TEST(here[3]->status().durability.value_or(durability_status()).needs_restart);
-    here.restart_and_load(3);
-    BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
-}
-
-BOOST_AUTO_TEST_CASE(a_disk_error_during_a_reload_does_not_erase_the_disk) {
-    trio here(with_disk_on_third);
-    lose_peers_during_reload(here);
-    here.world.change_disk(here[3].machine(), {.write_error_rate = 1'000'000});
-    add(here[3], "interrupted");
-    here.await([&] { return here[3].has_said("was interrupted"); }, 2s);
-    here.world.change_disk(here[3].machine(), {});
-    here.world.run_for(15s);
-    here.restart_and_load(3);
-    BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
-}
-
-BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_may_return) {
-    trio here;
-    add(here[1], "basket");
-    add(here[1], "shelf");
-    here.world.kill(here[2].machine());
-    here.send_away();
-    for (const auto& [at, gone] : {std::pair(1, 2), std::pair(3, 1), std::pair(3, 2)}) {
-        BOOST_TEST(
-            here.forget(here[node_id(at)], node_id(gone), departure::for_now, removal_mode::forced).is_ok());
-    }
-    here[1]->open<names>("basket").remove();
-    here[3]->open<names>("shelf").remove();
-    here.let_return();
-    const auto has_warned = [](const test_node& peer) {
-        return peer.has_said("have each missed removals");
-    };
-    BOOST_TEST((has_warned(here[1]) || has_warned(here[3])));
-}
-
-BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restarted) {
-    trio here(with_disk);
+BOOST_AUTO_TEST_CASE(a_watermark_outlasts_a_restart_of_all_nodes) {
+    trio here([](node_options& options) {
+        with_disk(options);
+        without_room(options);
+    });
     add(here[1], "basket");
     here.send_away();
     here[1]->open<names>("basket").remove();
@@ -451,10 +390,8 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
     }
     here.let_return();
     BOOST_TEST(here.all_have(1));
-    BOOST_TEST(here[3]->status().gc.reloads == 1U);
     here.restart_and_load(3);
     BOOST_TEST(here.all_have(1));
-    BOOST_TEST(here[3]->status().gc.reloads == 0U);
 }
 
 /// A removal is not forgotten until every member has it on disk; an acknowledgement from memory is not enough.
@@ -470,27 +407,32 @@ BOOST_AUTO_TEST_CASE(trap_stability_from_volatile_ack) {
     BOOST_TEST(here.all_have(0));
 }
 
-BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
-    for (const departure kind : {departure::for_now, departure::for_good}) {
+BOOST_AUTO_TEST_CASE(folds_wait_for_a_member_that_may_return_with_a_removal) {
+    for (const bool is_removed : {false, true}) {
         trio here;
         count(here[1]);
-        here.world.run_for(100ms);
+        here.send_away();
+        for (int life = 0; life < 3; ++life) {
+            here.restart_and_load(1);
+            count(here[1]);
+            here.world.run_for(100ms);
+        }
         here.restart_and_load(1);
-        count(here[1]);
-        here.send_away(kind);
-        here.world.run_for(100ms);
-        here.restart_and_load(1);
-        BOOST_TEST(shares(here[2]) == (kind == departure::for_now ? 2U : 1U));
-        if (kind == departure::for_now) {
-            BOOST_TEST(here[1]->status().gc.fold_blocked_by == 3U);
+        BOOST_TEST(shares(here[2]) == 4U);
+        BOOST_TEST(here[1]->status().gc.fold_blocked_by == 3U);
+        if (is_removed) {
+            BOOST_TEST(here.forget(here[1], 3, departure::with_loss, removal_mode::forced).is_ok());
+        } else {
             here[3]->open<tally>("hits").remove();
             here.let_return();
-            BOOST_TEST(here.all_have(0));
         }
+        here.world.run_for(5s);
+        BOOST_TEST(shares(here[2]) == 2U);
+        BOOST_TEST(counted(here[2]) == (is_removed ? 4 : 3));
     }
 }
 
-BOOST_AUTO_TEST_CASE(increments_of_a_fenced_process_still_count_after_its_share_was_folded) {
+BOOST_AUTO_TEST_CASE(a_fenced_process_is_refused_once_its_share_was_folded) {
     trio here;
     count(here[3], 1);
     here.world.run_for(100ms);
@@ -502,19 +444,19 @@ BOOST_AUTO_TEST_CASE(increments_of_a_fenced_process_still_count_after_its_share_
     test_node& successor = here.add(here.options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
     successor.types = here[3].types;
     here.world.run_for(10s);
-    BOOST_TEST(shares(here[1]) == 1U);
+    BOOST_TEST(shares(here[1]) == 2U);
     here.let_return();
-    BOOST_TEST(counted(successor) == 111);
+    BOOST_TEST(counted(successor) == 11);
     BOOST_TEST(!successor->admin().is_fenced());
-    // The old process of node 3 was superseded and gets no more changes, so it must not serve its old data.
-    BOOST_TEST(here[3]->is_loading());
+    // The old process of node 3 was superseded and gets no more changes, so it must not take writes.
+    BOOST_CHECK_THROW(count(here[3]), std::system_error);
     add(here[1], "basket");
     here[1]->open<names>("basket").remove();
     here.world.run_for(3s);
     BOOST_TEST(here[1]->status().objects == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetting_removals) {
+BOOST_AUTO_TEST_CASE(a_standalone_node_joins_after_both_sides_have_forgotten_removals) {
     trio here;
     add(here[1], "gone");
     here[1]->open<names>("gone").remove();
@@ -529,9 +471,6 @@ BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetti
     here.world.after(0s, [&] { alone.machine().here().post([&] { alone->admin().dial("10.0.0.1:7000"); }); });
     here.world.run_for(10s);
     BOOST_TEST(here.all_have(1));
-    for (const test_node& each : here.nodes()) {
-        BOOST_TEST(each->status().gc.reloads == 0U);
-    }
 }
 
 BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_forgotten_later) {
@@ -616,14 +555,14 @@ BOOST_AUTO_TEST_CASE(a_busy_queue_is_collected_although_it_is_always_empty) {
     BOOST_TEST(queue->passage_count() < 1000U);
 }
 
-BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_its_neighbour) {
+BOOST_AUTO_TEST_CASE(an_insertion_of_an_absent_member_survives_the_removal_of_its_neighbour) {
     trio here([](node_options& options) { options.tuning.gc.search_interval = 2s; });
     here[1]->open<item_list>("list").update([](auto all) { all.insert(0, "ab"); });
     here.send_away();
     here[3]->open<item_list>("list").update([](auto all) { all.insert(2, "cd"); });
     here[1]->open<item_list>("list").update([](auto all) { all.erase(1); });
     here.world.run_for(5s);
-    BOOST_TEST(here[2]->open<item_list>("list")->context().count() == 1U);
+    BOOST_TEST(here[2]->status().gc.blocked_by == 3U);
     std::string shown;
     const subscription watching =
         here[1]->open<item_list>("list").on_change([&](const item_list& all) { shown = all.text(); });
@@ -634,15 +573,19 @@ BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_forged_dot_in_a_collected_object_does_not_exhaust_the_dots_of_others) {
+BOOST_AUTO_TEST_CASE(a_forged_dot_in_one_object_does_not_exhaust_the_dots_of_others) {
     trio here;
     names forged;
-    forged.start_above({.dots = crdt::detail::max_counter - 1});
+    {
+        crdt::dot_clock clock{.writer = here[1]->self(), .floor = crdt::detail::max_counter - 2};
+        const crdt::dot_clock::scope forging(clock);
+        static_cast<void>(forged.add(clock.writer, "tea"));
+    }
     here[2]->open<names>("forged").update(
-        [&](names& state, const crdt::replica_id&) { return state = forged.add(here[1]->self(), "tea"); });
-    BOOST_TEST(here[2]->open<names>("forged").remove());
-    here.world.run_for(5s);
-    BOOST_TEST_REQUIRE(here.all_have(0));
+        [&](names& state, const crdt::replica_id&) { return state = forged; });
+    here.world.run_for(1s);
+    add(here[1], "forged", "rum");
+    here.world.run_for(1s);
     BOOST_CHECK_NO_THROW(add(here[1], "basket"));
 }
 

@@ -215,8 +215,7 @@ BOOST_FIXTURE_TEST_CASE(a_limit_that_is_set_later_refuses_writes_and_drops_nothi
     BOOST_TEST(count(2, "kept:", 0, 200) == 200U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_minority_counts_its_unsent_changes_and_delivers_them_before_it_catches_up,
-                        limited_mesh) {
+BOOST_FIXTURE_TEST_CASE(a_minority_has_its_whole_limit_for_objects_and_delivers_them, limited_mesh) {
     settle();
     partition({3});
     world.run_for(10s);
@@ -229,14 +228,8 @@ BOOST_FIXTURE_TEST_CASE(a_minority_counts_its_unsent_changes_and_delivers_them_b
     };
     const std::size_t of_majority = fill_up(1, "one:");
     const std::size_t of_minority = fill_up(3, "three:");
-    world.run_for(2s);
-    const memory_status full = at(3)->status().memory;
-    BOOST_TEST(full.auxiliary.unsent > of_minority * entry_bytes / 2);
-    BOOST_TEST(full.objects_used + full.auxiliary.unsent < full.objects_share + 2 * entry_bytes);
-
+    BOOST_TEST(of_minority == of_majority);
     heal();
-    await([&] { return count(3, "one:", 0, 1) == 1; });
-    BOOST_TEST(at(3)->status().gc.unsent_deltas == 0U);
     settle();
     world.run_for(2s);
     BOOST_TEST(count(3, "one:", 0, of_majority) == of_majority);
@@ -296,7 +289,7 @@ BOOST_FIXTURE_TEST_CASE(the_tombstones_of_small_objects_are_freed_at_once_withou
     }
     world.run_for(50ms);
     const gc_status status = at(1)->status().gc;
-    BOOST_TEST(status.excluded == std::vector<node_id>{3});
+    BOOST_TEST(status.early_collections > 0U);
     BOOST_TEST(status.removed_objects < 2000U);
     BOOST_TEST(count(2, "small:", keys - 1000, keys) == 1000U);
 }

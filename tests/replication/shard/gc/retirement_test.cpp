@@ -1,5 +1,6 @@
 // The vector entries of former incarnations are retired, and no batch of theirs counts as joined unless it is.
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../../../support/test_cluster.hpp"
 #include "../../shared_types.hpp"
@@ -54,6 +55,15 @@ struct retiring_trio : test_cluster {
     void restart_in(node_id id, std::string directory) {
         at(id).options.directory = std::move(directory);
         restart_and_load(id);
+    }
+
+    /// Restarts a node with a disk that has missed closings.
+    void roll_back(node_id id) {
+        at(id).prepare = [] {
+            return accept_rollback("/");
+        };
+        restart_in(id, "/");
+        at(id).prepare = nullptr;
     }
 
     void invite(node_id id, const std::string& name) const {
@@ -146,7 +156,6 @@ BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_b
     BOOST_TEST_REQUIRE(guests(2) == 0U);
     live(5);
     BOOST_TEST(entries(2) == 5U);
-    BOOST_TEST(forget(at(2), 3).is_ok());
     live(1);
     BOOST_TEST(entries(2) == 6U);
 
@@ -157,7 +166,7 @@ BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_b
     BOOST_TEST(entries(2) == 3U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_disk_from_before_a_retirement_returns_if_it_has_the_retired_batches,
+BOOST_FIXTURE_TEST_CASE(an_accepted_disk_from_before_a_retirement_returns_if_it_has_the_retired_batches,
                         retiring_trio) {
     restart_in(3, "/");
     live(3);
@@ -165,8 +174,8 @@ BOOST_FIXTURE_TEST_CASE(a_disk_from_before_a_retirement_returns_if_it_has_the_re
     live(2);
     BOOST_TEST(at(2)->open<guest_list>("guests").remove());
     world.run_for(5s);
-    restart_in(3, "/");
-    BOOST_TEST(at(3)->status().gc.reloads == 1U);
+    roll_back(3);
+    BOOST_TEST(!at(3)->is_loading());
     BOOST_TEST(entries(3) == 4U);
     BOOST_TEST(guests(3) + guests(2) == 0U);
 }
@@ -187,7 +196,8 @@ BOOST_FIXTURE_TEST_CASE(a_disk_with_an_unknown_batch_of_a_retired_incarnation_is
     BOOST_TEST(reach(2, unknown) == errc::invalid_token);
 
     for (int attempt = 0; attempt < 2; ++attempt) {
-        restart_in(1, "/");
+        // Not even an operator's word lets the batch count as joined.
+        attempt == 0 ? restart_in(1, "/") : roll_back(1);
         world.run_for(20s);
         BOOST_TEST(at(1).has_event("data_outdated"));
         BOOST_TEST(at(1)->is_loading());
@@ -206,11 +216,12 @@ BOOST_FIXTURE_TEST_CASE(a_crash_loop_does_not_outdate_a_recent_disk_or_token, re
     restart_in(3, "");
     live(5);
     BOOST_TEST(!reach(2, token));
-    restart_in(3, "/");
+    roll_back(3);
     BOOST_TEST((!at(3)->is_loading() && guests(3) == invited));
     world.run_for(60s);
     live(1);
-    BOOST_TEST(entries(2) == 4U);
+    // The summary, and the two incarnations that are kept at any age.
+    BOOST_TEST(entries(2) == 3U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_token_outlives_the_retirement_of_earlier_incarnations, retiring_trio) {
@@ -228,7 +239,7 @@ BOOST_FIXTURE_TEST_CASE(a_token_outlives_the_retirement_of_earlier_incarnations,
     BOOST_TEST(reach(3, outdated) == errc::invalid_token);
 }
 
-BOOST_AUTO_TEST_CASE(early_writes_survive_a_clock_that_was_set_back_into_the_retired_incarnations) {
+BOOST_AUTO_TEST_CASE(early_writes_in_a_closed_incarnation_are_refused_and_a_disk_prevents_them) {
     for (const char* const directory : {"", "/"}) {
         for (const bool has_watermark : {false, true}) {
             retiring_trio here;
@@ -244,11 +255,14 @@ BOOST_AUTO_TEST_CASE(early_writes_survive_a_clock_that_was_set_back_into_the_ret
             BOOST_TEST_REQUIRE(here.at(1)->status().self.incarnation == 1000U);
             here.await([&] { return here.at(1).has_objects(); });
             here.invite(1, "early");
-            BOOST_TEST(here.world.run_until([&] { return here.guests(2) == here.invited + 1; }, 3s));
             here.world.run_for(5s);
-            BOOST_TEST(here.guests(1) == here.invited + 1);
+            const bool has_disk = *directory != '\0';
+            const std::size_t expected = here.invited + (has_disk ? 1 : 0);
+            BOOST_TEST(here.at(1).has_event("data_outdated") == !has_disk);
+            BOOST_TEST(here.guests(1) == (has_disk ? expected : 1));
+            BOOST_TEST(here.guests(2) == expected);
             here.restart_and_load(1);
-            BOOST_TEST(here.guests(1) == here.invited + 1);
+            BOOST_TEST(here.guests(1) == expected);
             BOOST_TEST(!here.at(1)->is_loading());
         }
     }

@@ -311,9 +311,7 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
     lab.world.run_for(100ms);
     lab.world.isolate(lab.machine(3));
     lab.world.heal(lab.machine(1), lab.machine(2));
-    lab.power_cycle(1, 15s);
-    BOOST_TEST(lab.forget(lab[1], 3).is_ok());
-    lab.world.run_for(3s);
+    lab.power_cycle(1, 18s);
     BOOST_TEST(lab.tea(1)->value() == 100);
     BOOST_TEST(lab[1]->status().gc.fold_blocked_by == 3U);
     BOOST_TEST(says(to_string(lab.sell(1, 1)), {"found 0 on this node", "Could not reach node 3"}));
@@ -331,6 +329,9 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_until_no_member_has_a_link_to_the_former_i
     lab[3].prepare = [] {
         return idle_if(true);
     };
+    // Where members are dialled, the first closing waits for further ones. That must not be what delays the takeover.
+    lab.world.run_for(2s);
+    lab.power_cycle(1, 35s);
     lab.fill(1, 100);
     lab.world.clog(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.sell(1, 30).is_ok());
@@ -347,13 +348,11 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_until_no_member_has_a_link_to_the_former_i
     BOOST_TEST(lab.rights(3) == 70);
 }
 
-BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_for_good) {
+BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed) {
     shops lab(3);
     lab.fill(1, 100);
     lab.world.kill(lab.machine(1));
     lab.world.run_for(7s);
-    BOOST_TEST(lab.forget(lab[3], 1).is_ok());
-    lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 0);
     BOOST_TEST(lab.forget(lab[3], 1, departure::for_good).is_ok());
     lab.world.run_for(3s);
@@ -402,7 +401,7 @@ BOOST_AUTO_TEST_CASE(a_large_map_of_counters_does_not_grow_with_restarts) {
     shops lab(2);
     lab.world.run_for(1s);
     std::vector<std::size_t> sizes;
-    for (int run = 1; run <= 4; ++run) {
+    for (int run = 1; run <= 5; ++run) {
         lab[1]->open<counts>("requests").update([&](auto map) {
             for (int key = 0; key < keys; ++key) {
                 map.update(std::to_string(key), [](auto count) { count.increment(); });
@@ -412,10 +411,13 @@ BOOST_AUTO_TEST_CASE(a_large_map_of_counters_does_not_grow_with_restarts) {
         lab.power_cycle(1);
         const counts& map = *lab[2]->open<counts>("requests");
         BOOST_TEST(std::ranges::count(map, run, [](const auto& each) { return each.value.value(); }) == keys);
-        BOOST_TEST(crdt::is_bottom(counts(map).prepare_fold({1, lab[1]->self().incarnation + 1})));
+        crdt::dot_vector ended;
+        ended.advance({1, lab[1]->self().incarnation - 1}, crdt::dot_vector::closed);
+        BOOST_TEST(crdt::is_bottom(counts(map).fold(lab[1]->self(), ended)));
         sizes.push_back(crdt::encode(map).size());
     }
-    BOOST_TEST(sizes[3] <= sizes[1]);
+    // A sum names the sum and the anchor before it, so the first folds differ from the later ones.
+    BOOST_TEST(sizes[4] <= sizes[3]);
 }
 
 BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_their_shards) {
@@ -449,7 +451,11 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     const auto explained = [](const counts& map) {
         return to_string(crdt::explain(map));
     };
-    BOOST_TEST(says(lab.value_of(user, lab[user].visits.read(explained)), {"+2 -0", "a fold"}));
+    const auto at_door = [](const counts& map) {
+        return map.find("door")->value();
+    };
+    BOOST_TEST(says(lab.value_of(user, lab[user].visits.read(explained)), {"a fold"}));
+    BOOST_TEST(lab.value_of(user, lab[user].visits.read(at_door)) == 2);
 
     lab.propagate();
     lab.world.kill(lab.machine(user));

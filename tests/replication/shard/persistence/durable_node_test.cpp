@@ -60,6 +60,36 @@ void count(const test_node& peer, std::uint64_t amount = 1) {
 
 } // namespace
 
+BOOST_AUTO_TEST_CASE(a_forgotten_removal_reaches_an_absent_node_after_a_restart) {
+    using tags = crdt::or_set<std::string>;
+    test_cluster here;
+    node_options first = durable(1);
+    first.gc.pinned_bytes_max = 1;
+    first.repair.interval = 0s;
+    const test_node& one = here.add(first);
+    const test_node& two = here.add(durable(2, {"10.0.0.1:7000"}));
+    here.await([&] { return is_open(one) && is_open(two); }, 20s);
+    one->open<tags>("removed").update([](auto set) { set.add("tea"); });
+    here.world.run_for(2s);
+    BOOST_TEST_REQUIRE(two->open<tags>("removed")->contains("tea"));
+    here.world.isolate(two.machine());
+    one->open<tags>("removed").remove();
+    here.await([&] { return unstable::objects(*one).size() == 0; }, 2min);
+    // A snapshot replaces the batch of the removal.
+    for (int round = 0; round < 20; ++round) {
+        one->open<tags>("filler").update([&](auto set) { set.add(incompressible(one, 10'000)); });
+        here.world.run_for(200ms);
+    }
+    here.restart(one, net::sim::ending::lost_power, 1s);
+    here.await([&] { return is_open(one); }, 1min);
+    BOOST_TEST_REQUIRE(unstable::objects(*one).size() == 1U);
+    here.world.rejoin(two.machine());
+    here.await([&] { return !two->open<tags>("filler")->empty(); }, 2min);
+    here.world.run_for(5s);
+    BOOST_TEST(two->open<tags>("removed")->empty());
+    BOOST_TEST(one->open<tags>("removed")->empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_lone_node_keeps_its_objects_through_a_loss_of_power) {
     test_cluster here;
     const test_node& one = here.add(durable(1));

@@ -15,6 +15,7 @@
 #include "../../../net/temporary_folder.hpp"
 #include "../../shared_types.hpp"
 #include "shard/persistence/snapshot.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -87,14 +88,16 @@ directory_report inspect(const std::string& directory) {
 }
 
 /// Writes the snapshot with the id 1.
-snapshot_head write_store(const std::string& directory, const object_store& objects,
-                          codec::compression algorithm) {
+snapshot_head write_store(const std::string& directory, object_store& objects, codec::compression algorithm) {
     const snapshot_head head{.id = 1, .next_record = 1, .owner = {0, 1, 7}};
     const snapshot_gate gate = []() -> net::task<batch_vector> {
         co_return batch_vector();
     };
+    member_list members(1, {});
+    replicator delta(objects, members);
     net::loop loop;
-    return loop.run(write_snapshot(snapshot_path(directory, 1), head, {}, objects, {}, algorithm, gate));
+    return loop.run(
+        write_snapshot(snapshot_path(directory, 1), head, {}, objects, delta.marks(), {}, algorithm, gate));
 }
 
 snapshot_head write_counters(const std::string& directory, std::size_t count,

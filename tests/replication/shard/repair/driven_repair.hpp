@@ -22,6 +22,8 @@ struct hasty_host final : repair_host {
 
     [[nodiscard]] std::uint64_t last_settled() const noexcept override { return settled; }
 
+    [[nodiscard]] std::optional<std::uint64_t> shared_watermark() const noexcept override { return 0; }
+
     std::uint64_t settled = std::numeric_limits<std::uint64_t>::max();
     int pauses = 0;
 };

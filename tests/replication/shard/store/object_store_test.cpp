@@ -252,7 +252,10 @@ BOOST_AUTO_TEST_CASE(a_restored_object_reuses_no_dots_even_if_a_removal_would_le
     known.add<visits>("visits");
     object_store objects(known, self);
     visits theirs;
-    objects.join(known.at<visits>().id(), "home", crdt::encode(theirs.increment(self, 1)));
+    objects.edit<visits>("home", [](auto&& counter) { counter.increment(1); });
+    objects.settle(*objects.sorted_pending().front());
+    objects.sweep_pending();
+    theirs.join(objects.read<visits>("home"));
     (void)theirs.reset(other);
     objects.restore(known.at<visits>().id(), "home", crdt::encode(visits()));
     objects.edit<visits>("home", [](auto&& counter) { counter.increment(100); });
@@ -372,6 +375,7 @@ BOOST_AUTO_TEST_CASE(a_relocated_object_does_not_reuse_the_dots_of_a_forgotten_o
     const auto send = [&] {
         objects.settle(*objects.sorted_pending().front());
         objects.sweep_pending();
+        objects.dots().close();
     };
     add(objects, "basket", "tea");
     objects.remove(0);
@@ -400,13 +404,38 @@ BOOST_AUTO_TEST_CASE(stamps_follow_the_given_wall_time_and_never_go_back) {
     BOOST_TEST(objects.stamp().wall_us == 6'000'000U);
 }
 
-BOOST_AUTO_TEST_CASE(an_object_that_cannot_name_its_writers_may_have_the_writes_of_any) {
-    static_assert(!crdt::attributable<crdt::pn_counter>);
+BOOST_AUTO_TEST_CASE(a_watermark_removes_only_the_dots_in_it_that_the_other_side_has_not_seen) {
+    crdt::dot_vector mark;
+    mark.advance(other, 2);
+    const crdt::dot_vector* const own[] = {&mark};
     object_store objects(types(), self);
-    add(objects, "named", "tea");
-    objects.edit<crdt::pn_counter>("anonymous", [](auto&& count) { count.increment(); });
-    BOOST_TEST(!objects.find_object(sets(), "named")->has_writes_of(other));
-    BOOST_TEST(objects.find_object(types().at<crdt::pn_counter>(), "anonymous")->has_writes_of(other));
+    const auto size_of = [&](const char* key) {
+        return objects.read<text_set>(key).size();
+    };
+    objects.join_state(sets().id(), "theirs", set_of({"tea", "rum", "gin"}));
+    BOOST_TEST(objects.join_state(sets().id(), "theirs", set_of({"tea"}), {.theirs = &mark}).has_value());
+    BOOST_TEST((size_of("theirs") == 2U && !objects.read<text_set>("theirs").contains("rum")));
+    BOOST_TEST(objects.sweep(0, mark));
+    BOOST_TEST(!objects.sweep(0, mark));
+    BOOST_TEST((size_of("theirs") == 1U && objects.read<text_set>("theirs").contains("gin")));
+
+    objects.join_state(sets().id(), "own", set_of({"tea"}));
+    objects.join_state(sets().id(), "own", set_of({"tea", "rum", "gin"}), {.own = own});
+    BOOST_TEST(
+        !objects.join_state(sets().id(), "forgotten", set_of({"tea", "rum"}), {.own = own}).has_value());
+    BOOST_TEST(objects.size() == 2U);
+    BOOST_TEST((size_of("own") == 2U && !objects.read<text_set>("own").contains("rum")));
+}
+
+BOOST_AUTO_TEST_CASE(dots_rise_with_each_batch_and_leave_no_holes_in_a_context) {
+    object_store objects(types(), self);
+    for (const char* const key : {"first", "second", "third", "first"}) {
+        add(objects, key, "tea");
+        const std::uint64_t floor = objects.dots().floor;
+        BOOST_TEST(objects.read<text_set>(key).context().max(self) == floor + 1);
+        BOOST_TEST(objects.dots().close() == floor + 1);
+    }
+    BOOST_TEST(objects.read<text_set>("first").context().floor(self) == 4U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -87,6 +87,7 @@ struct packing_store : object_store {
             settle(*each);
         }
         sweep_pending();
+        dots().close();
     }
 
     void rest() {
@@ -103,9 +104,9 @@ struct packing_store : object_store {
                 crdt::byte_writer visible;
                 crdt::byte_writer digest;
                 out.write_string(object->key());
-                for (const bool each : {object->write_content(visible), object->write_digest(1, digest),
-                                        object->is_removed(), object->has_garbage(), object->is_expired(50),
-                                        object->has_writes_of({2, packing_incarnation})}) {
+                for (const bool each :
+                     {object->write_content(visible), object->write_digest(1, digest), object->is_removed(),
+                      object->has_garbage(), object->is_expired(50)}) {
                     crdt::write_value(out, each);
                 }
                 out.write_raw(visible.bytes());
@@ -114,7 +115,6 @@ struct packing_store : object_store {
                 out.write_varint(object->deadline());
                 object->write_state(out);
                 object->write_pending(out);
-                object->part_of({})->write_state(out);
             }
         }
         return out.take();
@@ -157,7 +157,7 @@ void take_step(std::array<packing_store, 2>& both, std::minstd_rand random) {
         peer.send(&own);
         own.pack(own.now);
         if (!own.collect(index)) {
-            own.retire(index);
+            own.tidy(index);
         }
     }
 }
@@ -301,15 +301,13 @@ BOOST_AUTO_TEST_CASE(reads_keep_fewer_objects_unpacked_if_these_are_larger) {
     BOOST_TEST(count_unpacked(objects) <= 10U);
 }
 
-BOOST_AUTO_TEST_CASE(relocating_and_dropping_leave_objects_packed) {
+BOOST_AUTO_TEST_CASE(relocating_leaves_objects_packed) {
     packing_store objects(0, 0);
     objects.add("basket", "tea");
     objects.rest();
     const encoding before = objects.describe();
     BOOST_TEST((objects.relocate(0) == nullptr));
     BOOST_TEST((objects.at(0).is_packed() && objects.describe() == before));
-    objects.drop_all();
-    BOOST_TEST((objects.at(0).is_packed() && objects.read<timed_set>("basket").is_bottom()));
 }
 
 BOOST_AUTO_TEST_CASE(a_packed_object_with_unreadable_bytes_has_other_content_and_can_be_restored) {
@@ -363,8 +361,6 @@ BOOST_AUTO_TEST_CASE(memory_returns_after_scattered_objects_were_erased) {
     for (std::size_t index = 0; index < keys; ++index) {
         if (index % 10 != 0) {
             objects.remove(index);
-            objects.send();
-            objects.retire(index);
             objects.send();
             BOOST_TEST_REQUIRE(objects.collect(index));
         } else if (index % 100 == 0) {

@@ -35,7 +35,7 @@ static_assert(crdt::detail::has_plain_form<stored_type<replication::counter>> &&
               !crdt::detail::has_plain_form<stored_type<replication::set<int>>> &&
               !crdt::detail::has_plain_form<extended_counter>);
 
-void edit_randomly(replication::counter::editor count, std::mt19937_64& random) {
+void edit_randomly(crdt::resettable_counter_store::editor count, std::mt19937_64& random) {
     const auto amount = static_cast<std::int64_t>(random() % 200);
     random() % 4 == 0 ? count.decrement(amount) : count.increment(amount);
 }
@@ -173,24 +173,25 @@ BOOST_AUTO_TEST_CASE(a_string_that_is_overwritten_in_place_gives_the_bytes_of_on
 BOOST_AUTO_TEST_CASE(the_editor_of_a_counter_collects_the_join_of_the_single_deltas) {
     const std::uint64_t seed = net::testing::random_seed();
     std::mt19937_64 random(seed);
-    crdt::folding_counter edited;
-    crdt::folding_counter changed;
+    crdt::resettable_counter edited;
+    crdt::resettable_counter changed;
     for (int step = 0; step < 500; ++step) {
         const crdt::replica_id writer{node_id(1 + random() % 2), 1};
-        crdt::folding_counter collected;
-        crdt::folding_counter joined;
-        crdt::folding_counter::editor editor(edited, writer, collected);
-        do {
-            const auto amount = static_cast<std::int64_t>(random() % 3);
-            if (const std::uint64_t choice = random() % 5; choice == 0) {
-                editor.reset();
-                joined.join(changed.remove_all(writer));
-            } else {
-                choice % 2 == 0 ? editor.increment(amount) : editor.decrement(amount);
-                joined.join(choice % 2 == 0 ? changed.increment(writer, amount)
-                                            : changed.decrement(writer, amount));
-            }
-        } while (random() % 4 != 0);
+        crdt::resettable_counter collected;
+        crdt::resettable_counter joined;
+        edited.edit(writer, collected, [&](auto editor) {
+            do {
+                const auto amount = static_cast<std::int64_t>(random() % 3);
+                if (const std::uint64_t choice = random() % 5; choice == 0) {
+                    editor.reset();
+                    joined.join(changed.remove_all(writer));
+                } else {
+                    choice % 2 == 0 ? editor.increment(amount) : editor.decrement(amount);
+                    joined.join(choice % 2 == 0 ? changed.increment(writer, amount)
+                                                : changed.decrement(writer, amount));
+                }
+            } while (random() % 4 != 0);
+        });
         BOOST_TEST_REQUIRE((edited == changed && collected == joined), "seed " << seed);
     }
 }

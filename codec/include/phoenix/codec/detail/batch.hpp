@@ -37,6 +37,10 @@ struct batch_head {
     stamp latest = {};
     /// The number of the last batch in this atomic batch, or 0 if none. All its batches become visible together.
     std::uint64_t group_last = 0;
+    /// The origin's batches up to this one have all its dots up to this counter, and later ones create none of them.
+    std::uint64_t last_dot = 0;
+    /// True if the deltas may repeat dots of earlier batches.
+    bool has_states = false;
 
     friend bool operator==(const batch_head&, const batch_head&) = default;
 };
@@ -83,8 +87,9 @@ public:
 
     void clear() noexcept;
 
-    /// Returns a batch frame and clears the writer. Throws errc::malformed_message for an invalid head.
-    [[nodiscard]] frame finish(const batch_head& head);
+    /// Returns a batch frame and clears the writer. Throws errc::malformed_message for an invalid head. The caller
+    /// must leave room for `restored` (batch_view::restored).
+    [[nodiscard]] frame finish(const batch_head& head, std::span<const vector_entry> restored = {});
 
     /// Returns a `transfer_objects` frame and clears the writer.
     [[nodiscard]] frame finish(std::uint64_t transfer, std::uint64_t sequence);
@@ -203,10 +208,14 @@ public:
 
     [[nodiscard]] const entries_view& entries() const noexcept { return entries_; }
 
+    /// The dots of a backup that the origin's earlier batches have restored. Usually empty.
+    [[nodiscard]] std::span<const vector_entry> restored() const noexcept { return restored_; }
+
 private:
     batch_view() = default;
 
     batch_head head_;
+    std::span<const vector_entry> restored_;
     entries_view entries_;
 };
 

@@ -167,6 +167,10 @@ template <byte_value Value>
     version_vector clock;
     seen.for_each_interval(
         [&](const replica_id& replica, std::uint64_t, std::uint64_t last) { clock.advance(replica, last); });
+    if (const dot_clock* const dots = dot_clock::of(here); dots != nullptr && dots->floor > 0) {
+        // A watermark can put any lower number into another writer's clock, and this write would then look outdated.
+        clock.advance(here, dots->floor);
+    }
     (void)clock.tick(here);
     return clock;
 }

@@ -62,6 +62,8 @@ public:
 
     [[nodiscard]] bool may_compact() const noexcept { return box_ != nullptr && detail::may_compact(*box_); }
 
+    [[nodiscard]] bool may_tidy() const noexcept { return box_ != nullptr && detail::may_tidy(*box_); }
+
     [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
         requires detail::foldable_store<Store>
     {

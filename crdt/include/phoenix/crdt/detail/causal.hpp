@@ -31,6 +31,7 @@
 #include <array>
 #include <cstdint>
 #include <span>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -55,6 +56,7 @@ public:
 
     [[nodiscard, gnu::cold]] Derived delta_since(const digest_type& theirs) const;
 
+    /// Returns a part for each dot, even for those that were removed or skipped.
     [[nodiscard]] std::vector<Derived> decompose() const;
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(store_) + meter(context_); }
@@ -70,7 +72,7 @@ public:
     /// made to this object. If `edit` throws, `delta` contains the changes of all mutators that returned.
     template <class Edit>
     void edit(const replica_id& here, Derived& delta, Edit&& edit) {
-        detail::causal_edit changes(context_, here, delta.context_);
+        detail::causal_edit changes(context_, source(), here, delta.context_);
         try {
             edit(typename Store::editor(store_, delta.store_, changes));
         } catch (...) {
@@ -97,51 +99,50 @@ public:
         store_.compact(detail::stable_dots(stable, context_), changes);
     }
 
-    // --- The requirements of the concepts `removable` and `retiring` (gc.hpp).
+    // --- The requirements of the concepts `removable` and `watermarked` (gc.hpp).
+
+    /// The markers of a compactable store beat concurrent writes, so they must wait until no such write can arrive.
+    static constexpr bool forgets_alone = !detail::compactable_store<Store>;
 
     Derived remove_all(const replica_id& here);
 
     [[nodiscard]] bool is_removed() const noexcept { return !detail::is_present(store_); }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {.dots = context_.start()}; }
-
-    void start_above(const used_numbers& used) noexcept { context_.start_above(used.dots); }
-
     [[nodiscard]] bool has_garbage() const;
 
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
-        return context_.max(writer) > 0;
-    }
+    /// Drops the dots of each replica that has no live dots in `stable`, and has not written since. Of other replicas,
+    /// drops the intervals below their lowest live dot. Also removes the dots that compact() drops, as a delta.
+    [[gnu::cold]] std::conditional_t<detail::compactable_store<Store>, Derived, void>
+    collect(const Derived& stable, const replica_id& here);
 
-    /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
-    [[gnu::cold]] void collect(const Derived& stable, const replica_id& here);
+    /// Drops the same removed dots as collect(), as far as they lie in the watermark.
+    [[gnu::cold]] void forget(const Derived& earlier, const dot_vector& watermark);
 
-    /// Removes the same dots as compact(), and returns this change as a delta.
-    [[gnu::cold]] Derived retire(const replica_id& /*here*/, const Derived& stable)
-        requires detail::compactable_store<Store>
-    {
-        const causal_context seen = stable.context_;
-        detail::dot_changes changes;
-        store_.compact(detail::stable_dots(seen, context_), changes);
+    [[nodiscard, gnu::cold]] Derived forgotten(const dot_vector& watermark) const {
         Derived delta;
-        changes.copy_removed(delta.context_, context_);
+        delta.context_ = context_.missing(watermark);
         return delta;
     }
 
-    [[gnu::cold]] void keep_only(std::span<const replica_id> writers);
-
-    // --- The requirements of `foldable` (gc.hpp), for stores that contain counters.
-
-    Derived prepare_fold(const replica_id& here)
-        requires detail::foldable_store<Store>
-    {
-        return fold({.here = here});
+    [[nodiscard, gnu::cold]] Derived forgotten(const dot_vector& watermark, const Derived& other) const {
+        Derived delta;
+        delta.context_ = context_.missing(watermark, other.context_);
+        return delta;
     }
 
-    Derived complete_fold(const replica_id& here)
+    // --- The requirements of `tidyable` and `foldable` (gc.hpp), for stores that contain counters. Each call changes
+    // at most 4,096 counters.
+
+    [[gnu::cold]] Derived tidy(const replica_id& here)
         requires detail::foldable_store<Store>
     {
-        return fold({.here = here, .is_completing = true});
+        return fold_counters({.here = here});
+    }
+
+    [[gnu::cold]] Derived fold(const replica_id& here, const dot_vector& ended)
+        requires detail::foldable_store<Store>
+    {
+        return fold_counters({.here = here, .ended = &ended});
     }
 
     // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
@@ -153,8 +154,9 @@ public:
             }
             return false;
         }
-        return detail::nested_keys(store_) > unsliced_entries_max ||
-               (context_.count() > unsliced_entries_max && detail::dot_walk::has_large_table(source()));
+        const std::size_t keys = detail::nested_keys(store_);
+        return keys > unsliced_entries_max || (keys > 0 && context_.count() > unsliced_entries_max &&
+                                               detail::dot_walk::has_large_table(source()));
     }
 
     [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
@@ -174,7 +176,7 @@ public:
         }
         detail::dot_walk::step dots = cursor.next_dots(context_, source());
         if (cursor.purpose == slice_purpose::transfer && cursor.is_done &&
-            cursor.dots.has_missed(context_, source().count(context_))) {
+            cursor.dots.has_missed(context_, source().count())) {
             cursor.dots.add_missed(context_, live(), dots);
         }
         Derived part = part_with(std::move(dots.live));
@@ -241,10 +243,12 @@ protected:
     /// must have the members put_first() and replace(), as or_set_store does.
     template <class Key>
     [[nodiscard]] Derived put_new_dot(const replica_id& here, const Key& key) {
-        const detail::compact_dot minted = context_.mint(context_.slot_of(here));
+        const detail::replica_slot slot = context_.slot_of(here);
+        const detail::interval dots = context_.mint(slot, [&] { return source().has_dot_in(slot); });
+        const detail::compact_dot minted(slot, dots.last);
         Derived delta;
-        const detail::compact_dot in_delta(delta.context_.slot_of(here), minted.counter());
-        delta.context_.insert(in_delta);
+        const detail::compact_dot in_delta(delta.context_.slot_of(here), dots.last);
+        delta.context_.insert(in_delta.slot(), dots);
         delta.store_.put_first(key, in_delta);
         store_.replace(key, minted,
                        [&](detail::compact_dot gone) { delta.context_.insert(context_.expand(gone)); });
@@ -261,7 +265,7 @@ private:
 
     [[nodiscard]] detail::dot_source source() const noexcept { return detail::dot_source::of(store_); }
 
-    [[nodiscard]] Derived fold(detail::fold_pass pass)
+    [[nodiscard]] Derived fold_counters(detail::fold_pass pass)
         requires detail::foldable_store<Store>
     {
         return store_.needs_fold(pass) ? mutate(pass.here, [&](auto&& editor) { editor.fold(pass); })
@@ -289,11 +293,8 @@ private:
     /// Adds the dots of removed large tables to the context of a delta.
     [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const;
 
-    /// Shrinks the context to its subset `part`, and drops the data of all dots outside `part`.
-    void restrict_to(causal_context&& part) {
-        part.start_above(context_.start());
-        copy_part(std::move(part), *this);
-    }
+    /// See causal_context::drop_unused().
+    [[gnu::cold]] void drop_unused(const causal& earlier, const dot_vector* watermark);
 
     [[nodiscard]] bool same_object(const Derived& theirs) const noexcept {
         return static_cast<const causal*>(&theirs) == this;
@@ -324,24 +325,23 @@ private:
         }
     }
 
-    /// Joins the most common kind of delta: a single unseen dot. Such a delta removes nothing, so it needs no
-    /// `join_scope`. Returns false, and adds no dot, if `theirs` is any other state.
+    /// Joins the most common kind of delta: a single unseen dot, and its gap. Such a delta removes nothing, so it needs
+    /// no `join_scope`. Returns false, and adds no dot, if `theirs` is any other state.
     [[nodiscard, gnu::always_inline]] bool take_new_dot(const causal& theirs) {
-        if (!theirs.context_.is_one_dot()) {
+        const detail::interval* const only = theirs.context_.only_interval();
+        if (only == nullptr || (only->first != only->last && !theirs.store_.has_only({0, only->last}))) {
             return false;
         }
-        const detail::dot_intervals& known = theirs.context_.known(0);
-        const std::uint64_t counter = known.max();
+        const detail::interval dots = *only;
         const detail::replica_slot slot = context_.slot_of(theirs.context_.replica(0));
-        const detail::compact_dot added(slot, counter);
-        if (!context_.known(slot).is_next(counter)) [[unlikely]] {
-            if (context_.contains(added)) {
+        if (!context_.known(slot).is_next(dots.first)) [[unlikely]] {
+            if (context_.known(slot).meets(theirs.context_.known(0))) {
                 return false;
             }
-            context_.make_room(slot, known);
+            context_.make_room(slot, theirs.context_.known(0));
         }
-        store_.join_new_dot(theirs.store_, added);
-        context_.insert(added);
+        store_.join_new_dot(theirs.store_, {slot, dots.last});
+        context_.insert(slot, dots);
         return true;
     }
 
@@ -430,6 +430,9 @@ Derived causal<Derived, Store>::remove_all(const replica_id& here) {
 
 template <class Derived, detail::dot_store Store>
 bool causal<Derived, Store>::has_garbage() const {
+    if (detail::may_tidy(store_)) {
+        return true;
+    }
     if constexpr (detail::compactable_store<Store>) {
         if (detail::may_compact(store_)) {
             // A needless collection costs less than a copy of a large store.
@@ -444,43 +447,50 @@ bool causal<Derived, Store>::has_garbage() const {
             }
         }
     }
-    if (context_.slot_count() <= 1) {
-        return store_.empty() && !context_.empty();
+    if (store_.empty()) {
+        return !context_.empty();
     }
-    return context_.has_unused(source().count_by_slot(context_));
+    return context_.only_interval() == nullptr && context_.has_unused(source().lowest_by_slot(context_));
 }
 
 template <class Derived, detail::dot_store Store>
-void causal<Derived, Store>::collect(const Derived& stable, const replica_id& here) {
-    const bool is_all_removed = store_.empty() && stable.store_.empty();
-    if (is_all_removed && stable.context_.includes(context_)) {
-        context_.drop_all(here);
-        store_ = Store();
+std::conditional_t<detail::compactable_store<Store>, Derived, void>
+causal<Derived, Store>::collect(const Derived& stable, const replica_id& /*here*/) {
+    // This comes first, because the dots that are removed below are not stable, even if `stable` is this state.
+    drop_unused(stable, nullptr);
+    if constexpr (detail::compactable_store<Store>) {
+        detail::dot_changes changes;
+        store_.compact(detail::stable_dots(stable.context_, context_), changes);
+        Derived delta;
+        changes.copy_removed(delta.context_, context_);
+        return delta;
+    }
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::forget(const Derived& earlier, const dot_vector& watermark) {
+    drop_unused(earlier, &watermark);
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::drop_unused(const causal& earlier, const dot_vector* watermark) {
+    const std::vector<std::uint64_t> lowest = earlier.store_.empty()
+                                                  ? std::vector<std::uint64_t>()
+                                                  : earlier.source().lowest_by_slot(earlier.context_);
+    if (!context_.drop_unused(earlier.context_, lowest, watermark)) {
         return;
     }
-    const std::size_t live = source().count(context_);
     // Rebuilding the store frees the empty slots, but would take too long for a large store.
     constexpr std::size_t rebuilt_max = 1024;
-    if (context_.drop_unused(stable.context_, stable.source().count_by_slot(stable.context_), here) &&
-        live <= rebuilt_max) {
-        restrict_to(context_.without({}));
+    if (context_.empty()) {
+        PHOENIX_ASSERT(store_.empty(), "only removed dots are dropped");
+        context_ = causal_context();
+        store_ = Store();
+    } else if (source().count() <= rebuilt_max) {
+        copy_part(context_.without({}), *this);
     } else {
         context_.release_empty_slots();
     }
-}
-
-template <class Derived, detail::dot_store Store>
-void causal<Derived, Store>::keep_only(std::span<const replica_id> writers) {
-    causal_context data;
-    if constexpr (detail::compactable_store<Store>) {
-        // Without its reset, a share that is kept would count again.
-        detail::data_collector dots;
-        store_.for_each_dot(dots);
-        data.insert(std::move(dots.found), context_);
-    } else {
-        data = live();
-    }
-    restrict_to(context_.without(data.without_writers(writers)));
 }
 
 template <class Derived, detail::dot_store Store>

@@ -18,6 +18,7 @@
 #include <phoenix/crdt/detail/dot_intervals.hpp>
 #include <phoenix/crdt/detail/one_or_many.hpp>
 #include <phoenix/crdt/detail/slot_array.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <algorithm>
@@ -51,6 +52,7 @@ public:
 
     [[nodiscard]] bool empty() const noexcept;
 
+    /// Includes the counters that writers have skipped, so it is no measure of the size of a state.
     [[nodiscard]] std::uint64_t count() const noexcept {
         std::uint64_t sum = 0;
         for (const entry& each : entries_) {
@@ -72,19 +74,17 @@ public:
     /// Returns the dots that both contexts contain.
     [[nodiscard]] causal_context common_with(const causal_context& other) const;
 
-    /// Returns the dots of all replicas except `writers`, which must be sorted.
-    [[nodiscard]] causal_context without_writers(std::span<const replica_id> writers) const;
+    /// Returns the dots of `watermark` that this context lacks. A closed entry counts only for its own replica.
+    [[nodiscard]] causal_context missing(const dot_vector& watermark) const;
+
+    /// Returns the dots of `watermark` that `other` has, and this context lacks.
+    [[nodiscard]] causal_context missing(const dot_vector& watermark, const causal_context& other) const;
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const;
 
     friend bool operator==(const causal_context& a, const causal_context& b) noexcept {
         return a.includes(b) && b.includes(a);
     }
-
-    /// New dots get counters above start() (gc.hpp). This value is not compared, joined or serialized.
-    [[nodiscard]] std::uint64_t start() const noexcept { return start_; }
-
-    void start_above(std::uint64_t counter) noexcept { start_ = std::max(start_, counter); }
 
     /// Calls visit(replica, first, last) for each interval, sorted by replica and counter.
     template <class Visitor>
@@ -103,10 +103,11 @@ public:
 
     [[nodiscard]] std::size_t slot_count() const noexcept { return entries_.size(); }
 
-    /// True if the context has one slot, with one dot. May be a false negative if the context once held more.
-    [[nodiscard]] bool is_one_dot() const noexcept {
+    /// Returns the interval of a context with one slot and one interval; otherwise null. May also return null if the
+    /// context once held more.
+    [[nodiscard]] const detail::interval* only_interval() const noexcept {
         const entry* const only = entries_.only();
-        return only != nullptr && only->known.is_one_dot();
+        return only != nullptr ? only->known.only() : nullptr;
     }
 
     [[nodiscard]] const replica_id& replica(detail::replica_slot slot) const noexcept {
@@ -163,17 +164,15 @@ public:
         entries_[slot].known.make_room(theirs);
     }
 
-    /// True if a replica has dots, but no live ones. `live` has the number of live dots in each slot.
-    [[nodiscard]] bool has_unused(std::span<const std::size_t> live) const noexcept;
+    /// True if drop_unused() could drop anything. `lowest` has the lowest live counter of each slot, or a number above
+    /// `max_counter` if there is none.
+    [[nodiscard]] bool has_unused(std::span<const std::uint64_t> lowest) const noexcept;
 
-    /// Removes the dots of each replica that has no live dots in `stable` and has not written since that state. The
-    /// replica keeps its slot. `live` has the number of live dots in each slot of `stable`. Raises start() to the
-    /// highest counter of `here`. Returns true if any dots were removed.
-    bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
-                     const replica_id& here) noexcept;
-
-    /// Removes all dots and slots. Raises start() to the highest counter of `here`.
-    void drop_all(const replica_id& here) noexcept;
+    /// Drops the intervals that `earlier` includes, and that lie below its lowest live dot of their replica. They must
+    /// also lie in `watermark`, unless that is null. `lowest` is as above, for the slots of `earlier`; it may be empty
+    /// if there are no live dots. Replicas keep their slots. Returns true if any dots were dropped.
+    bool drop_unused(const causal_context& earlier, std::span<const std::uint64_t> lowest,
+                     const dot_vector* watermark) noexcept;
 
     /// Lets new replicas take over the slots that have no dots. Precondition: nothing refers to these slots.
     void release_empty_slots() noexcept;
@@ -183,20 +182,42 @@ public:
 
     void insert(detail::compact_dot d) { entries_[d.slot()].known.insert(d.counter()); }
 
-    void insert(detail::replica_slot slot, detail::interval added) { entries_[slot].known.insert(added); }
+    [[gnu::always_inline]] void insert(detail::replica_slot slot, detail::interval added) {
+        entries_[slot].known.insert(added);
+    }
 
     /// Inserts dots in any order. Their slots refer to the context `named`, not to this context.
     void insert(std::vector<detail::compact_dot> dots, const causal_context& named);
 
-    /// Returns the next dot of the replica in `slot`, and marks it as seen.
-    detail::compact_dot mint(detail::replica_slot slot) {
-        detail::dot_intervals& known = entries_[slot].known;
-        const std::uint64_t counter = std::max(known.max(), start_) + 1;
-        if (counter > detail::max_counter) [[unlikely]] {
+    /// Marks the next dot of the replica in `slot` as seen, and returns an interval that ends with its counter.
+    ///
+    /// Under a dot_clock, the counter may jump. The interval then also has the *gap*: the counters since the replica's
+    /// previous dot here. The delta must include it, or each write would leave an interval of its own in all contexts.
+    ///
+    /// The gap must have no dot that was ever used in this object. Another write may have replaced that dot, and a
+    /// receiver that lacks this write would show neither. The replica's highest dot here is its previous one if it has
+    /// a live dot, since drop_unused() then keeps the last interval. Otherwise, higher ones may have been forgotten.
+    template <class HasLiveDot>
+    [[gnu::always_inline]] detail::interval mint(detail::replica_slot slot, HasLiveDot&& has_live_dot) {
+        entry& writer = entries_[slot];
+        const std::uint64_t previous = writer.known.max();
+        if (previous >= detail::max_counter) [[unlikely]] {
             refuse_more_dots();
         }
-        known.insert(counter);
-        return {slot, counter};
+        detail::interval minted{previous + 1, previous + 1};
+        if (dot_clock* const clock = dot_clock::of(writer.replica)) {
+            minted.last = clock->next(previous);
+            if (minted.last > detail::max_counter) [[unlikely]] {
+                refuse_more_dots();
+            }
+            if (previous == 0) {
+                minted.first = minted.last;
+            } else if (previous < clock->forgotten && !has_live_dot()) {
+                minted.first = std::min(clock->forgotten + 1, minted.last);
+            }
+        }
+        writer.known.insert(minted);
+        return minted;
     }
 
     [[nodiscard]] dot expand(detail::compact_dot d) const noexcept {
@@ -237,7 +258,6 @@ private:
     detail::one_or_many<entry> entries_;
     /// All slots except released ones, sorted by replica. Used only if there are more than `most_scanned` slots.
     std::vector<detail::replica_slot> by_replica_;
-    std::uint64_t start_ = 0;
 };
 
 extern template causal_context::entry& detail::one_or_many<causal_context::entry>::grow_many();

@@ -8,8 +8,9 @@ namespace phoenix::crdt::detail {
 
 class causal_edit {
 public:
-    causal_edit(causal_context& context, const replica_id& here, causal_context& delta_context)
-        : context_(context), delta_context_(delta_context), here_(context.slot_of(here)),
+    causal_edit(causal_context& context, dot_source store, const replica_id& here,
+                causal_context& delta_context)
+        : context_(context), store_(store), delta_context_(delta_context), here_(context.slot_of(here)),
           delta_here_(delta_context.slot_of(here)) {}
 
     causal_edit(const causal_edit&) = delete;
@@ -20,10 +21,10 @@ public:
     [[nodiscard]] compact_dot mint() {
         mine.added.make_room(1);
         delta.added.make_room(1);
-        const compact_dot minted = context_.mint(here_);
-        last_minted_ = minted.counter();
-        delta_context_.insert(compact_dot(delta_here_, last_minted_));
-        return minted;
+        const interval minted = context_.mint(here_, [this] { return had_live_dot(); });
+        last_minted_ = minted.last;
+        delta_context_.insert(delta_here_, minted);
+        return {here_, minted.last};
     }
 
     /// Translates a dot of the state for use in the delta, whose context may number the replicas differently.
@@ -34,6 +35,13 @@ public:
 
     /// Records that this edit removes a dot. finish() adds it to the delta's context, so that receivers remove it too.
     void supersede(compact_dot d) { superseded_.push_back(d); }
+
+    /// Marks a dot as seen in the state and in the delta, even if the state has forgotten it. Returns its form in the
+    /// state. The caller must remove it from both stores, if they have it.
+    [[nodiscard]] compact_dot repeat_removal(const dot& removed);
+
+    /// Reserves memory, so that translating, superseding and recording the removal of these dots cannot throw.
+    void prepare_removal(std::span<const compact_dot> dots);
 
     /// Removes all dots of a dot_map, and of its counterpart in the delta.
     template <class Map>
@@ -71,8 +79,12 @@ private:
 
     void tell_many_removed(const dot_list& dots);
 
+    /// True if the store had a dot of the writer when the edit began. Precondition: nothing has been minted since.
+    [[nodiscard]] bool had_live_dot() const;
+
     dot_list superseded_;
     causal_context& context_;
+    dot_source store_;
     causal_context& delta_context_;
     replica_slot here_;
     replica_slot delta_here_;

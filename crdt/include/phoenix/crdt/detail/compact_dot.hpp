@@ -42,4 +42,19 @@ private:
     std::uint64_t word_;
 };
 
+/// Counters from here on take more than one byte.
+inline constexpr std::uint64_t long_counter_min = 128;
+
+/// Returns the number that a store writes for a counter, given the `highest` one of its replica in the context. Counters
+/// rise across a shard, and most live dots are the latest of their writers. These are written as 0, if that is shorter.
+[[nodiscard]] constexpr std::uint64_t written_counter(std::uint64_t counter, std::uint64_t highest) noexcept {
+    return counter == highest && counter >= long_counter_min ? 0 : counter;
+}
+
+/// Reverses written_counter(). Returns 0, which is no counter, for a number that it never returns.
+[[nodiscard]] constexpr std::uint64_t read_counter(std::uint64_t written, std::uint64_t highest) noexcept {
+    const std::uint64_t counter = written == 0 ? highest : written;
+    return written_counter(counter, highest) == written ? counter : 0;
+}
+
 } // namespace phoenix::crdt::detail

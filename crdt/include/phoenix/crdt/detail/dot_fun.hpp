@@ -61,6 +61,16 @@ public:
         insert_among_others(entry(d, std::forward<Source>(value)));
     }
 
+    /// Replaces one of the entries by one whose dot is higher, and has the same slot. Needs no memory.
+    void replace(const entry& old, compact_dot d, Value value) {
+        entry* target = entries_.begin() + (&old - entries_.begin());
+        for (; target + 1 != entries_.end() && target[1].under < d; ++target) {
+            *target = std::move(target[1]);
+        }
+        target->under = d;
+        target->value = std::move(value);
+    }
+
     void erase(compact_dot d) {
         const auto index = lower_bound(d);
         if (index != entries_.end() && index->under == d) {
@@ -165,7 +175,7 @@ private:
     }
 
     static void write_entry(byte_writer& out, const slot_ranks& ranks, const entry& written) {
-        write_dot(out, ranks(written.under));
+        ranks.write_dot(out, written.under);
         write_value(out, written.value);
     }
 

@@ -1,7 +1,8 @@
 // Maps each dot of a dot_map to the position of the map entry that contains the dot.
 //
 // Dots come in runs of consecutive counters, so positions are stored in pages of 32 counters, and pages in chapters of
-// 16 pages. A dense run costs about five bytes per dot. A page can be reused once all its dots are erased.
+// 16 pages. A dense run costs about five bytes per dot. A dot without neighbours, which a rare write gets
+// while other objects are busy, costs a whole page. A page can be reused once all its dots are erased.
 #pragma once
 
 #include <phoenix/crdt/detail/blocks.hpp>
@@ -67,10 +68,11 @@ public:
     /// Inserts the dots that `changes` has gained since `mark` at `position`, and erases those that it has lost.
     void apply(const dot_changes& changes, dot_changes::mark mark, std::uint32_t position);
 
-    /// Returns the sorted positions of `dots`, whose slots `to_mine` translates. If `scope` is not null, skips the dots
-    /// for which scope->we_saw() is false.
-    [[nodiscard]] index_list find_all(const causal_context& dots, const slot_map& to_mine,
-                                      const join_scope* scope) const;
+    /// Returns the sorted positions of `dots`, whose slots `to_mine` translates.
+    [[nodiscard]] index_list find_all(const causal_context& dots, const slot_map& to_mine) const;
+
+    /// Returns the sorted positions of the dots that both sides of a join have seen.
+    [[nodiscard]] index_list find_all(const join_scope& scope) const;
 
     /// Calls prefetch() for the dots that both sides of a join have seen.
     void prefetch_common(const join_scope& scope) const noexcept;
@@ -88,8 +90,15 @@ public:
     /// Returns all dots. Their slots refer to the context `named`.
     [[nodiscard]] causal_context to_context(const causal_context& named) const;
 
-    /// Adds the number of dots in each slot to `counts`.
-    void count_by_slot(std::span<std::size_t> counts) const noexcept;
+    [[nodiscard]] std::size_t count() const noexcept;
+    [[nodiscard]] bool has_dot_in(replica_slot slot) const noexcept;
+
+    /// Lowers each element of `lowest` to the lowest counter in its slot.
+    void lower_by_slot(std::span<std::uint64_t> lowest) const noexcept;
+
+    [[nodiscard]] std::size_t bytes() const noexcept {
+        return pages_.size() * sizeof(page) + chapters_.size() * sizeof(chapter);
+    }
 
     /// Appends the lowest `count` dots from `first` to `last`.
     void find_lowest(compact_dot first, compact_dot last, std::size_t count,

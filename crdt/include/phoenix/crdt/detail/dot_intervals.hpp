@@ -1,6 +1,6 @@
 // The dots that a state has seen from one replica. Their counters form sorted intervals that neither overlap nor touch.
 //
-// Usually there is only one interval. It starts at 1, except in deltas.
+// Usually there is only one interval, since a write also covers the counters that it skips (causal_context::mint()).
 #pragma once
 
 #include <phoenix/crdt/detail/one_or_many.hpp>
@@ -52,11 +52,8 @@ public:
         return only != nullptr ? only->size() : sum();
     }
 
-    /// True if there is exactly one counter, and it is stored inline.
-    [[nodiscard]] bool is_one_dot() const noexcept {
-        const interval* const only = parts_.only();
-        return only != nullptr && only->first == only->last;
-    }
+    /// Returns the interval if there is exactly one, and it is stored inline; otherwise null.
+    [[nodiscard]] const interval* only() const noexcept { return parts_.only(); }
 
     /// True if there is one inline interval and `counter` follows it. Inserting `counter` then needs no memory.
     [[nodiscard]] bool is_next(std::uint64_t counter) const noexcept {
@@ -64,23 +61,22 @@ public:
         return only != nullptr && counter == only->last + 1;
     }
 
-    [[gnu::always_inline]] void insert(std::uint64_t counter) {
+    [[gnu::always_inline]] void insert(std::uint64_t counter) { insert(interval{counter, counter}); }
+
+    [[gnu::always_inline]] void insert(interval added) {
         interval* const only = parts_.only();
-        if (only != nullptr && counter == only->last + 1) [[likely]] {
-            only->last = counter;
+        if (only != nullptr && added.first == only->last + 1) [[likely]] {
+            only->last = added.last;
         } else if (parts_.empty()) {
-            parts_.grow() = {counter, counter};
+            parts_.grow() = added;
         } else {
-            insert(interval{counter, counter});
+            insert_anywhere(added);
         }
     }
 
-    void insert(interval added);
-
     void join(const dot_intervals& other) {
-        const interval* const added = other.parts_.only();
-        if (added != nullptr && added->first == added->last) [[likely]] {
-            insert(added->first);
+        if (const interval* const added = other.parts_.only()) [[likely]] {
+            insert(*added);
         } else if (!other.empty()) {
             join_parts(other);
         }
@@ -99,6 +95,36 @@ public:
 
     /// Removes `counter` if it is the highest one.
     void remove_max(std::uint64_t counter) noexcept;
+
+    /// Removes the intervals that end at or below `last`, up to the first one that `earlier` does not include. Returns
+    /// true if it has removed any.
+    bool drop_front(const dot_intervals& earlier, std::uint64_t last) noexcept;
+
+    /// Calls visit(interval) for the counters that both sets contain. Takes little time if either has few intervals.
+    template <class Visitor>
+    void for_each_common(const dot_intervals& other, Visitor&& visit) const {
+        const bool mine_are_fewer = parts_.size() <= other.parts_.size();
+        const dot_intervals& many = mine_are_fewer ? other : *this;
+        for (const interval& each : mine_are_fewer ? parts_ : other.parts_) {
+            auto next = many.upper_bound(each.first);
+            if (next != many.begin() && each.first <= (next - 1)->last) {
+                --next;
+            }
+            for (; next != many.end() && next->first <= each.last; ++next) {
+                visit(interval{std::max(each.first, next->first), std::min(each.last, next->last)});
+            }
+        }
+    }
+
+    [[nodiscard]] std::uint64_t count_common(const dot_intervals& other) const noexcept {
+        const interval* const mine = parts_.only();
+        const interval* const theirs = other.parts_.only();
+        if (mine != nullptr && theirs != nullptr) [[likely]] {
+            const interval both{std::max(mine->first, theirs->first), std::min(mine->last, theirs->last)};
+            return both.first <= both.last ? both.size() : 0;
+        }
+        return sum_common(other);
+    }
 
     /// True if the two sets have a counter in common.
     [[nodiscard]] bool meets(const dot_intervals& other) const noexcept {
@@ -131,11 +157,14 @@ private:
     /// earlier writes of the same replica, and arrives in order. Precondition: `other` is not empty.
     [[nodiscard]] bool only_extends(const dot_intervals& other) const noexcept;
 
+    void insert_anywhere(interval added);
     void insert_among_many(interval added);
     void reserve_for(const dot_intervals& other);
     void join_parts(const dot_intervals& other);
     [[nodiscard]] bool any_meet(const dot_intervals& other) const noexcept;
     [[nodiscard]] std::uint64_t sum() const noexcept;
+    [[nodiscard]] std::uint64_t sum_common(const dot_intervals& other) const noexcept;
+    [[nodiscard]] bool includes(const interval& all) const noexcept;
 
     /// Returns the first interval that starts after `counter`.
     [[nodiscard]] storage::const_iterator upper_bound(std::uint64_t counter) const noexcept;

@@ -17,6 +17,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -34,11 +35,12 @@ public:
     dot_map() = default;
 
     dot_map(const dot_map& other)
-        : entries_(other.entries_), present_(other.present_), compactable_(other.compactable_) {}
+        : entries_(other.entries_), present_(other.present_), compactable_(other.compactable_),
+          folding_(other.folding_) {}
 
     dot_map(dot_map&& other) noexcept
         : entries_(std::move(other.entries_)), present_(std::exchange(other.present_, 0)),
-          compactable_(std::exchange(other.compactable_, 0)) {}
+          compactable_(std::exchange(other.compactable_, 0)), folding_(std::exchange(other.folding_, {})) {}
 
     dot_map& operator=(const dot_map& other) {
         if (this != &other) {
@@ -51,6 +53,7 @@ public:
         entries_ = std::move(other.entries_);
         present_ = std::exchange(other.present_, 0);
         compactable_ = std::exchange(other.compactable_, 0);
+        folding_ = std::exchange(other.folding_, {});
         return *this;
     }
 
@@ -103,6 +106,11 @@ public:
         }
         for (const entry& each : entries_) {
             each.store.for_each_dot(visit);
+            if constexpr (requires { visit.is_done; }) {
+                if (visit.is_done) {
+                    return;
+                }
+            }
         }
     }
 
@@ -212,6 +220,31 @@ public:
         entries_.tidy();
     }
 
+    [[nodiscard]] bool may_tidy() const noexcept
+        requires foldable_store<Store>
+    {
+        return folding_.untidy > 0;
+    }
+
+    [[nodiscard]] bool needs_fold(const fold_pass& pass) const noexcept
+        requires foldable_store<Store>
+    {
+        return find_to_fold(pass) != no_position;
+    }
+
+    /// Returns a key whose store needs the fold. The search goes on where the previous one has ended, so that folding a
+    /// large map in many parts takes linear time.
+    [[nodiscard]] std::optional<Key> next_to_fold(const fold_pass& pass)
+        requires foldable_store<Store>
+    {
+        const std::uint32_t index = find_to_fold(pass);
+        if (index == no_position) {
+            return std::nullopt;
+        }
+        folding_.next = index;
+        return entries_.at(index).key;
+    }
+
     void join(const dot_map& theirs, const join_scope& scope, dot_changes& changes);
 
     /// Calls visit(key) once for each key that a join with `theirs` may change. Scans this map only if that join would
@@ -229,8 +262,8 @@ public:
                 visit(each.key);
             }
         };
-        if (scope != nullptr && entries_.prefers_index(scope->their_count())) {
-            for (const std::uint32_t index : entries_.indices_of(scope->theirs(), scope->to_mine())) {
+        if (scope != nullptr && entries_.prefers_index(scope->common_count())) {
+            for (const std::uint32_t index : entries_.indices_of(*scope)) {
                 visit_mine(entries_.at(index));
             }
             return;
@@ -288,6 +321,34 @@ private:
         dot_changes& changes;
     };
 
+    struct fold_state {
+        /// The number of entries for which may_tidy() is true.
+        std::uint32_t untidy = 0;
+        /// The place at which find_to_fold() begins. Any number is valid.
+        std::uint32_t next = 0;
+    };
+
+    struct no_fold_state {};
+
+    [[nodiscard]] std::uint32_t find_to_fold(const fold_pass& pass) const noexcept
+        requires foldable_store<Store>
+    {
+        const std::size_t places = entries_.indices();
+        // tidy() has nothing to find beyond the last entry with a floor.
+        std::size_t left = pass.ended != nullptr ? places : folding_.untidy;
+        for (std::size_t step = 0, index = folding_.next; step < places && left > 0; ++step, ++index) {
+            index = index < places ? index : 0;
+            const Store& store = entries_.at(index).store;
+            if (pass.ended != nullptr || store.may_tidy()) {
+                if (store.needs_fold(pass)) {
+                    return static_cast<std::uint32_t>(index);
+                }
+                --left;
+            }
+        }
+        return no_position;
+    }
+
     void expect_idle() const {
         PHOENIX_ASSERT(
             !busy_,
@@ -295,17 +356,29 @@ private:
             "after the other");
     }
 
-    [[nodiscard]] static std::uint32_t count_compactable(const Store& store) noexcept {
+    /// Adds a store to the counts of entries with garbage.
+    void count_garbage([[maybe_unused]] const Store& store) noexcept {
         if constexpr (compactable_store<Store>) {
-            return detail::may_compact(store) ? 1 : 0;
+            compactable_ += detail::may_compact(store) ? 1U : 0U;
         }
-        return 0;
+        if constexpr (foldable_store<Store>) {
+            folding_.untidy += store.may_tidy() ? 1U : 0U;
+        }
+    }
+
+    void uncount_garbage([[maybe_unused]] const Store& store) noexcept {
+        if constexpr (compactable_store<Store>) {
+            compactable_ -= detail::may_compact(store) ? 1U : 0U;
+        }
+        if constexpr (foldable_store<Store>) {
+            folding_.untidy -= store.may_tidy() ? 1U : 0U;
+        }
     }
 
     const entry& add(Key key, Store&& store) {
         const entry& made = entries_.add(std::move(key), std::move(store));
         present_ += is_present(made.store);
-        compactable_ += count_compactable(made.store);
+        count_garbage(made.store);
         return made;
     }
 
@@ -320,7 +393,7 @@ private:
     void update_at(Store& store, std::uint32_t index, dot_changes& changes, Change&& change) {
         const auto mark = changes.now();
         const bool was_present = is_present(store);
-        compactable_ -= count_compactable(store);
+        uncount_garbage(store);
         try {
             change(store);
         } catch (...) {
@@ -335,7 +408,7 @@ private:
                                        dot_changes::mark mark, bool was_present) {
         present_ += is_present(store);
         present_ -= was_present;
-        compactable_ += count_compactable(store);
+        count_garbage(store);
         if (entries_.has_dot_index()) {
             entries_.index_changes(changes, mark, index);
         }
@@ -348,9 +421,10 @@ private:
         entries_.detach(kept, changes);
         present_ = 0;
         compactable_ = 0;
+        folding_ = {};
         for (const entry& each : entries_) {
             present_ += is_present(each.store);
-            compactable_ += count_compactable(each.store);
+            count_garbage(each.store);
         }
     }
 
@@ -414,12 +488,12 @@ private:
 
     /// Like drop_removed(), but uses the index of dots. join() calls it after joining the keys of `theirs`.
     void drop_rest(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
-        if (!entries_.prefers_index(scope.their_count())) [[unlikely]] {
+        if (!entries_.prefers_index(scope.common_count())) [[unlikely]] {
             // The join has removed so many entries that a scan is cheaper, or the index was dropped for lack of memory.
             drop_removed(theirs, scope, changes);
             return;
         }
-        for (const std::uint32_t index : entries_.indices_of(scope.theirs(), scope.to_mine(), &scope)) {
+        for (const std::uint32_t index : entries_.indices_of(scope)) {
             drop_at(index, theirs, scope, changes);
         }
     }
@@ -428,16 +502,17 @@ private:
     std::size_t present_ = 0;
     /// The number of entries for which may_compact() is true. replace() and insert() serve only plain sets of dots.
     std::uint32_t compactable_ = 0;
+    [[no_unique_address]] std::conditional_t<foldable_store<Store>, fold_state, no_fold_state> folding_;
     bool busy_ = false;
 };
 
 template <map_key Key, dot_store Store>
 void dot_map<Key, Store>::join(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
-    if (can_detach() && scope.their_count() > size() / 2) [[unlikely]] {
+    if (can_detach() && scope.common_count() > size() / 2) [[unlikely]] {
         detach_removed(theirs, scope, changes);
     }
     const bool drops = !empty() && scope.overlap();
-    const bool drops_later = drops && entries_.prepare_index(scope.their_count());
+    const bool drops_later = drops && entries_.prepare_index(scope.common_count());
     if (drops && !drops_later) {
         drop_removed(theirs, scope, changes);
     } else if (drops && theirs.size() > 1) {

@@ -106,10 +106,13 @@ public:
 
     [[nodiscard]] const causal_context& theirs() const noexcept { return theirs_; }
 
-    [[nodiscard]] std::uint64_t their_count() const noexcept { return their_count_; }
+    [[nodiscard]] const causal_context& mine() const noexcept { return mine_; }
+
+    /// The number of dots that both contexts have. Only these can be removed, whereas a gap makes `theirs` any size.
+    [[nodiscard]] std::uint64_t common_count() const noexcept { return common_count_; }
 
     /// True if the two contexts have a dot in common. If not, all of `theirs` is new, and the join removes nothing.
-    [[nodiscard]] bool overlap() const noexcept { return overlap_; }
+    [[nodiscard]] bool overlap() const noexcept { return common_count_ > 0; }
 
 private:
     static constexpr std::size_t most_scanned = 8;
@@ -120,8 +123,7 @@ private:
     /// The inverse of `to_mine_`. Empty if their context has few slots. In that case, to_theirs() searches `to_mine_`,
     /// so that joining a small delta stays fast even if my context has many replicas.
     slot_map to_theirs_;
-    std::uint64_t their_count_ = 0;
-    bool overlap_ = false;
+    std::uint64_t common_count_ = 0;
 };
 
 /// An append-only list of dots. The first four, which suffice for most writes, need no heap memory.
@@ -201,7 +203,7 @@ struct dot_changes {
 /// The position of each replica in the sorted order that serialized states use.
 class slot_ranks {
 public:
-    explicit slot_ranks(const causal_context& context) : ranks_(context.slot_count()) {
+    explicit slot_ranks(const causal_context& context) : written_(context), ranks_(context.slot_count()) {
         if (ranks_.size() <= 1) [[likely]] {
             ranks_[0] = 0;
         } else {
@@ -219,8 +221,18 @@ public:
         return {ranks_[d.slot()], d.counter()};
     }
 
+    void write_dot(byte_writer& out, compact_dot d) const {
+        out.write_varint(ranks_[d.slot()]);
+        out.write_varint(d.counter() < long_counter_min ? d.counter() : shortened(d));
+    }
+
 private:
     void rank_all(const causal_context& context);
+    [[nodiscard]] std::uint64_t shortened(compact_dot d) const noexcept;
+
+    /// The context that is written, and the one to which the slots refer.
+    const causal_context& written_;
+    const causal_context& named_ = written_;
 
     /// Uninitialized for replicas without dots.
     slot_array ranks_;
@@ -229,15 +241,13 @@ private:
 /// Returns true if any dot occurs more than once. May reorder the dots.
 [[nodiscard]] bool has_duplicates(std::span<compact_dot> dots);
 
-inline void write_dot(byte_writer& out, compact_dot ranked) {
-    out.write_varint(ranked.slot());
-    out.write_varint(ranked.counter());
-}
-
 [[nodiscard]] inline compact_dot read_dot(byte_reader& in, const causal_context& context) {
     const std::size_t at = in.position();
     const std::uint64_t slot = in.read_varint();
-    const std::uint64_t counter = in.read_varint();
+    std::uint64_t counter = in.read_varint();
+    if ((counter == 0 || counter >= long_counter_min) && slot < context.slot_count()) {
+        counter = read_counter(counter, context.known(static_cast<replica_slot>(slot)).max());
+    }
     if (slot >= context.slot_count() || counter > max_counter ||
         !context.contains(compact_dot(static_cast<replica_slot>(slot), counter))) {
         byte_reader::fail_at(at, "a dot that the state's context has seen");
@@ -268,11 +278,14 @@ concept dot_store =
         { S::read(in, context) } -> std::same_as<S>;
     };
 
-/// A store with a fast path for joining a delta whose context consists of a single unseen dot. In
-/// `join_new_dot(theirs, d)`, `d` is that dot, with its slot translated to the receiving state's context. If the call
-/// throws, nothing changes.
+/// A store with a fast path for joining a delta that is unseen, and has at most one live dot. `has_only(d)` is true if
+/// `d` is the store's only dot. In `join_new_dot(theirs, d)`, `d` has its slot translated to the receiving state's
+/// context. If the call throws, nothing changes.
 template <class S>
-concept joins_new_dots = requires(S& mine, const S& theirs, compact_dot d) { mine.join_new_dot(theirs, d); };
+concept joins_new_dots = requires(S& mine, const S& theirs, compact_dot d) {
+    theirs.has_only(d);
+    mine.join_new_dot(theirs, d);
+};
 
 /// The stable dots of a state. A dot is stable if it has been seen by every replica that may write again.
 class stable_dots {

@@ -25,6 +25,9 @@ public:
     /// Takes the dots of a large table.
     virtual void add_all(const dot_index& dots) = 0;
 
+    /// Lets a table skip its remaining entries.
+    bool is_done = false;
+
 protected:
     ~dot_visitor() = default;
 };
@@ -41,11 +44,14 @@ public:
 
     void visit(dot_visitor& visitor) const { for_each_dot_(store_, visitor); }
 
+    [[nodiscard]] bool has_dot_in(replica_slot slot) const;
+
     // `context` is that of the state which contains the store.
 
     [[nodiscard]] causal_context dots(const causal_context& context) const;
-    [[nodiscard]] std::vector<std::size_t> count_by_slot(const causal_context& context) const;
-    [[nodiscard]] std::size_t count(const causal_context& context) const;
+    /// Returns the lowest counter in each slot; the highest 64-bit number for a slot without dots.
+    [[nodiscard]] std::vector<std::uint64_t> lowest_by_slot(const causal_context& context) const;
+    [[nodiscard]] std::size_t count() const;
 
 private:
     using traversal = void (*)(const void* store, dot_visitor& visitor);
@@ -55,13 +61,6 @@ private:
 
     const void* store_;
     traversal for_each_dot_;
-};
-
-/// A visitor for for_each_dot() that gathers all dots except those of counters' resets, which stand for removals.
-struct data_collector {
-    std::vector<compact_dot> found;
-
-    void operator()(compact_dot each) { found.push_back(each); }
 };
 
 class dot_walk {

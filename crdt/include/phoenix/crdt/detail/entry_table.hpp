@@ -164,10 +164,11 @@ public:
         if (tables_ == nullptr) {
             return meter(few_);
         }
-        // The averages of the indexes for each entry, and of the unused part of the last block.
-        const std::size_t index_bytes = has_dot_index() ? 20 : 14;
+        // The averages of the index by key for each entry, and of the unused part of the last block.
+        constexpr std::size_t index_bytes = 14;
         constexpr std::size_t unused_bytes = 512;
-        return sizeof(tables) + unused_bytes + indices() * (sizeof(entry) + index_bytes) +
+        const std::size_t by_dot = has_dot_index() ? std::max(6 * indices(), tables_->by_dot->bytes()) : 0;
+        return sizeof(tables) + unused_bytes + by_dot + indices() * (sizeof(entry) + index_bytes) +
                meter.extrapolate(indices(),
                                  [this](heap_meter inner, std::size_t index) { return inner(at(index)); });
     }
@@ -328,9 +329,12 @@ public:
     }
 
     /// See dot_index::find_all(). Precondition: prefers_index() returned true.
-    [[nodiscard]] index_list indices_of(const causal_context& dots, const slot_map& to_mine,
-                                        const join_scope* scope = nullptr) const {
-        return tables_->by_dot->find_all(dots, to_mine, scope);
+    [[nodiscard]] index_list indices_of(const causal_context& dots, const slot_map& to_mine) const {
+        return tables_->by_dot->find_all(dots, to_mine);
+    }
+
+    [[nodiscard]] index_list indices_of(const join_scope& scope) const {
+        return tables_->by_dot->find_all(scope);
     }
 
     /// Prefetches the part of the index by dot that a join will read when it removes dots. Precondition:

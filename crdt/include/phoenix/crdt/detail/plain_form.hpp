@@ -54,6 +54,10 @@ struct plain_dots {
     [[nodiscard]] bool read(byte_reader& in, std::uint64_t fields = 0);
     void write(byte_writer& out, std::uint64_t fields = 0) const;
 
+    /// The parts of read() before and after the mask.
+    [[nodiscard]] bool read_context(byte_reader& in);
+    [[nodiscard]] bool read_only_dot(byte_reader& in) const;
+
     /// Returns true if the write `last` replaces this one, which is the latest that a state has of its replica.
     [[nodiscard]] bool replaces(const replica_id& replica, std::uint64_t counter) const noexcept {
         return replica == writer && first <= counter && counter < last;

@@ -56,21 +56,13 @@ public:
     /// Writes the dots and values of the live elements in list order. Their parents differ after garbage collection.
     void write_content(byte_writer& out) const;
 
-    // --- The requirements of `removable`, `retiring` (gc.hpp) and `sliceable` (slice.hpp).
+    // --- The requirements of `removable` (gc.hpp) and `sliceable` (slice.hpp).
 
     Derived remove_all(const replica_id& /*here*/) { return erase_spans(tree_.live_spans()); }
 
     [[nodiscard]] bool is_removed() const noexcept { return !tree_.has_live(); }
 
-    [[nodiscard]] used_numbers start() const noexcept { return {.dots = start_}; }
-
-    void start_above(const used_numbers& used) noexcept { start_ = std::max(start_, used.dots); }
-
     [[nodiscard]] bool has_garbage() const { return tree_.has_garbage(seen_); }
-
-    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
-        return seen_.max(writer) > 0;
-    }
 
     [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
         return purpose == slice_purpose::collect && tree_.span_count() + tree_.size() > unsliced_entries_max;
@@ -78,13 +70,9 @@ public:
 
     [[nodiscard]] Derived slice(slice_cursor& cursor) const;
 
-    /// Rebuilds the tree without visiting the tombstones that it drops.
-    void collect(const Derived& stable, const replica_id& here);
-
-    /// Attaches the elements of `stable` that still wait to the root, since their parents were collected or lost.
-    Derived retire(const replica_id& here, const Derived& stable);
-
-    void keep_only(std::span<const replica_id> writers);
+    /// Also attaches the elements of `stable` that still wait to the root, and returns that as a delta. Their parents
+    /// were lost with all replicas that had them.
+    Derived collect(const Derived& stable, const replica_id& here);
 
     // --- Other functions.
 
@@ -124,6 +112,9 @@ protected:
     causal_context seen_;
     sequence_tree tree_;
     sequence_values<Value> values_;
+    /// The last element that was inserted into this copy, which is neither compared nor encoded. It lets the next one
+    /// continue the run, whereas `seen_` cannot tell whether a higher number was collected.
+    dot last_inserted_;
 
 private:
     template <class...>
@@ -136,7 +127,8 @@ private:
     [[nodiscard]] bool equals(const sequence_state& other) const;
     void write_values(byte_writer& out, const sequence_span& span) const;
 
-    std::uint64_t start_ = 0;
+    /// Rebuilds the tree without visiting the tombstones that it drops.
+    void drop_tombstones(const sequence_state& stable);
 };
 
 template <class Derived, class Value>
@@ -162,9 +154,9 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
         return;
     }
     if (is_bottom()) {
-        const std::uint64_t used = start_;
+        const dot own = last_inserted_;
         *this = static_cast<const sequence_state&>(theirs);
-        start_ = used;
+        last_inserted_ = own;
         if (fresh != nullptr) {
             *fresh = theirs;
         }
@@ -247,7 +239,7 @@ Derived sequence_state<Derived, Value>::slice(slice_cursor& cursor) const {
 }
 
 template <class Derived, class Value>
-void sequence_state<Derived, Value>::collect(const Derived& stable, const replica_id& here) {
+void sequence_state<Derived, Value>::drop_tombstones(const sequence_state& stable) {
     const causal_context tombstones = seen_.without(live());
     const causal_context erased = stable.seen_.without(stable.live()).common_with(tombstones);
     // After a slow barrier, most tombstones may be recent. The next collection drops them without visiting them.
@@ -270,13 +262,15 @@ void sequence_state<Derived, Value>::collect(const Derived& stable, const replic
         former[slot] = seen_.find_slot(rebuilt.seen_.replica(static_cast<replica_slot>(slot)));
     }
     values_.renumber(former);
-    start_ = std::max(start_, seen_.max(here));
+    // Elements of the same writer may also have come by a join, from a node that had borrowed its dots.
+    last_inserted_.counter = std::max(last_inserted_.counter, seen_.max(last_inserted_.replica));
     seen_ = std::move(rebuilt.seen_);
     tree_.replace_by(std::move(rebuilt.tree_));
 }
 
 template <class Derived, class Value>
-Derived sequence_state<Derived, Value>::retire(const replica_id& /*here*/, const Derived& stable) {
+Derived sequence_state<Derived, Value>::collect(const Derived& stable, const replica_id& /*here*/) {
+    drop_tombstones(stable);
     Derived delta;
     for (const sequence_span& span : tree_.orphans()) {
         if (stable.seen_.contains(seen_.expand(span.first))) {
@@ -285,18 +279,6 @@ Derived sequence_state<Derived, Value>::retire(const replica_id& /*here*/, const
     }
     join(delta);
     return delta;
-}
-
-template <class Derived, class Value>
-void sequence_state<Derived, Value>::keep_only(std::span<const replica_id> writers) {
-    sequence_state kept;
-    kept.start_ = start_;
-    tree_.for_each([&](const sequence_span& span) {
-        if (!span.live || std::ranges::binary_search(writers, seen_.replica(span.slot()))) {
-            kept.take(*this, span);
-        }
-    });
-    *this = std::move(kept);
 }
 
 template <class Derived, class Value>

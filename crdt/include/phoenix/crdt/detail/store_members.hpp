@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/dot_store.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
 
 #include <tuple>
 #include <utility>
@@ -53,11 +54,12 @@ void reset(Editor&& editor) {
 template <class Store>
 concept resets_to_empty = requires { requires Store::editor::resets_to_empty; };
 
-/// One of the two writes of a fold (gc.hpp), on its way through nested stores.
+/// A call of tidy() or fold() (gc.hpp), on its way through nested stores.
 struct fold_pass {
     replica_id here;
-    bool is_completing = false;
-    /// The number of counters that may still be prepared. It bounds the size of both deltas.
+    /// Null for tidy().
+    const dot_vector* ended = nullptr;
+    /// The number of counters that may still be changed. It bounds the size of the delta.
     std::size_t counters_left = 4096;
 };
 
@@ -69,6 +71,15 @@ template <class Store>
 [[nodiscard]] bool needs_fold(const Store& store, const fold_pass& pass) noexcept {
     if constexpr (foldable_store<Store>) {
         return store.needs_fold(pass);
+    }
+    return false;
+}
+
+/// True if the store has the floor of a counter, which some replica has yet to drop by tidy() or fold().
+template <class Store>
+[[nodiscard]] bool may_tidy(const Store& store) noexcept {
+    if constexpr (foldable_store<Store>) {
+        return store.may_tidy();
     }
     return false;
 }

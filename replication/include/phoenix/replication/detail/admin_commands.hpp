@@ -41,7 +41,7 @@ struct members_command {
     static constexpr bool is_memberwise = true;
     verb action = verb::list;
     node_id node = 0;
-    departure kind = departure::for_now;
+    departure kind = departure::for_good;
     removal_mode mode = removal_mode::checked;
 };
 

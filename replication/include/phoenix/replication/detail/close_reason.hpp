@@ -43,6 +43,7 @@ enum class close_reason : std::uint16_t {
     banned,                 ///< one of the two nodes was removed for good, and still has its old data
     unequal_limits,         ///< the two members have different codec::limits
     other_backup,           ///< one side is restoring a backup from which the other does not stem
+    outdated,               ///< the sender has data from before a closing that the members have completed
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

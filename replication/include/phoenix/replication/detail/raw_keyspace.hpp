@@ -182,7 +182,7 @@ public:
     [[nodiscard]] shard_companion* visit(std::uint32_t shard, operation_kind kind, const causal_token& seen,
                                          std::uint64_t& incarnation);
 
-    /// Makes `seen` name all that the visit has read or written, even if the copy has been reloaded or freed since.
+    /// Makes `seen` name all that the visit has read or written, even if the copy has been freed since.
     void end_visit(std::uint32_t shard, causal_token& seen, std::uint64_t incarnation);
 
     /// True if the disk of this node has trouble, so that other replicas carry out the writes to a shard.

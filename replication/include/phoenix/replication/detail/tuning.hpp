@@ -185,19 +185,16 @@ struct gc_tuning {
     /// Minimum time between two collections of removed objects.
     net::nanoseconds interval = std::chrono::seconds(1);
 
-    /// Time between two searches of existing objects for records of removed data. A search also runs after
-    /// counters were folded. Each search checks only the objects that have changed since the previous search.
+    /// Time between two searches of existing objects for records of removed data. Each search checks only the
+    /// objects that have changed since the previous one. While memory is short, searches follow each other closely.
     net::nanoseconds search_interval = std::chrono::seconds(60);
 
     /// A search copies the states that it finds, and pauses when the copies reach this size, in bytes.
     std::size_t copies_bytes_max = 4UL * 1024 * 1024;
 
-    /// A shorter absence, such as a restart, causes no reaction unless the memory is nearly full.
-    net::nanoseconds absence_min = std::chrono::seconds(5);
-
     /// The number of this node's former incarnations that keep their own entries in the version vector; at least 1.
     /// Above twice as many, the older ones are retired. Copied directories and causal tokens from their time are
-    /// then refused by the running cluster (docs/internals/absent-members.md).
+    /// then refused by the running cluster (docs/internals/garbage-collection.md).
     std::size_t incarnations_kept = 64;
 };
 

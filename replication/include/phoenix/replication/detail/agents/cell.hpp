@@ -4,7 +4,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
-#include <phoenix/crdt/detail/max_map.hpp>
+#include <phoenix/crdt/detail/dotted_values.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -18,35 +18,51 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
-#include <span>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::agents::detail {
 
-/// The time of each node's last write to a field, in nanoseconds of cluster time. Like the deadline, the entries of an
-/// empty field are first retired by a write, and then collected (crdt/gc.hpp).
+/// The time of a node's write to a field, in nanoseconds of cluster time. The node is that of the program, which need
+/// not be the replica that applies the write.
+struct write_time {
+    static constexpr std::uint64_t nanoseconds_max = std::numeric_limits<std::int64_t>::max();
+
+    node_id node = 0;
+    std::uint64_t nanoseconds = 0;
+
+    /// Raises this node's entry, whose incarnation is 0, to this time; or to a later one, if necessary to change it.
+    void add_to(crdt::version_vector& times) const;
+
+    friend bool operator==(const write_time&, const write_time&) = default;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static write_time read(crdt::byte_reader& in);
+};
+
+/// The time of each node's last write to a cell. Each has a dot, so that it is removed and forgotten like the state.
+/// The mutators join their change into `delta`.
 class write_times {
 public:
-    static constexpr std::uint64_t time_max = std::numeric_limits<std::int64_t>::max();
+    /// Like write_time::add_to().
+    void record(const crdt::replica_id& here, write_time time, write_times& delta);
+    void clear(const crdt::replica_id& here, write_times& delta);
 
-    /// Sets the entry of a node to `time`, or to a later one if necessary to change it. Returns the delta.
-    write_times record(node_id node, std::uint64_t time);
+    [[nodiscard]] bool empty() const noexcept { return entries_.store().empty(); }
 
-    /// Returns the entries that are not retired.
-    [[nodiscard]] write_times live() const;
-    /// Returns these entries as a vector whose replicas have the incarnation 0.
+    /// Returns the times as a vector whose replicas have the incarnation 0.
     [[nodiscard]] crdt::version_vector to_vector() const;
 
-    /// Retires all entries, and returns the delta.
-    write_times retire();
-    [[nodiscard]] bool has_garbage() const noexcept;
-    void collect(const write_times& stable);
-    void keep_only(std::span<const crdt::replica_id> writers);
+    [[nodiscard]] bool has_garbage() const;
+    void collect(const write_times& stable, const crdt::replica_id& here);
+    void forget(const write_times& earlier, const crdt::dot_vector& watermark);
+    [[nodiscard]] write_times forgotten(const crdt::dot_vector& watermark) const;
+    [[nodiscard]] write_times forgotten(const crdt::dot_vector& watermark, const write_times& other) const;
 
     void join(const write_times& theirs);
-    [[nodiscard]] bool leq(const write_times& theirs) const noexcept;
+    [[nodiscard]] bool leq(const write_times& theirs) const;
 
-    [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty(); }
+    [[nodiscard]] bool is_bottom() const noexcept { return entries_.is_bottom(); }
 
     [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const;
 
@@ -56,14 +72,7 @@ public:
     [[nodiscard]] static write_times read(crdt::byte_reader& in);
 
 private:
-    /// By node: twice the time, plus 1 if the entry is retired.
-    crdt::max_map<std::uint64_t, 1> entries_;
-};
-
-/// An entry for write_times. The node is that of the program, which need not be the replica that applies the write.
-struct write_time {
-    node_id node = 0;
-    std::uint64_t nanoseconds = 0;
+    crdt::detail::dotted_values<write_time> entries_;
 };
 
 /// True if readers see nothing in a state.
@@ -102,14 +111,14 @@ template <crdt::delta_crdt State>
 class cell {
     using body = typename cell_body<State>::type;
     static constexpr bool can_expire = expirable_field<State>;
-    /// Every cell collects its times, and the store packs a collectable type only if it is removable. So a cell whose
-    /// state has nothing to collect meets those requirements, too.
-    static constexpr bool has_start = crdt::removable<body> || !crdt::collectable<body>;
+    /// A state without garbage has no tombstones for which a watermark would have to stand.
+    static constexpr bool has_watermarks = crdt::watermarked<body> || !crdt::collectable<body>;
 
 public:
     using wrapped_type = State;
 
     static constexpr bool has_tombstones = crdt::keeps_tombstones<State>;
+    static constexpr bool forgets_alone = crdt::forgets_alone<body> || !crdt::collectable<body>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// The argument of the function that object_store::edit() calls.
@@ -135,21 +144,23 @@ public:
             std::optional<body> restarted;
             body& target = starts_anew ? restarted.emplace(mine.body_) : mine.body_;
             body made;
-            State effect;
-            State* made_state = nullptr;
+            bool has_effect = false;
             const auto apply = [&](State& state, State& state_delta) {
-                made_state = &state_delta;
-                change(state, effect);
+                State effect;
+                run_then([&] { change(state, effect); },
+                         [&] {
+                             has_effect = !crdt::is_bottom(effect);
+                             state_delta.join(effect);
+                         });
             };
             const auto keep_if_effective = [&] {
-                if (crdt::is_bottom(effect)) {
+                if (!has_effect) {
                     return;
                 }
                 if (restarted) {
                     mine.body_ = std::move(*restarted);
                 }
-                made_state->join(effect);
-                delta.join(with_body(std::move(made)));
+                delta.body_.join(made);
                 set_deadline(deadline);
                 record(time);
             };
@@ -158,7 +169,7 @@ public:
 
         void set_deadline([[maybe_unused]] std::uint64_t deadline) const {
             if constexpr (can_expire) {
-                if (mine.body_.deadline() != deadline) {
+                if (!mine.is_empty() && mine.body_.deadline() != deadline) {
                     delta.join(mine.expire_at(here, deadline));
                 }
             }
@@ -175,8 +186,10 @@ public:
         }
 
         void record(write_time time) const {
-            if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
-                delta.times_.join(mine.times_.record(time.node, time.nanoseconds));
+            if (mine.is_empty()) {
+                mine.times_.clear(here, delta.times_);
+            } else if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
+                mine.times_.record(here, time, delta.times_);
             }
         }
     };
@@ -203,6 +216,12 @@ public:
         }
     }
 
+    [[nodiscard]] const crdt::detail::deadlines& deadlines() const noexcept
+        requires can_expire
+    {
+        return body_.deadlines();
+    }
+
     /// Returns a cell of another version with its state converted by crdt::convert().
     template <class From, class Function>
     [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
@@ -212,7 +231,7 @@ public:
         return made;
     }
 
-    // --- The requirements of expirable, retiring and foldable. The store calls them.
+    // --- The requirements of expirable, and of crdt/gc.hpp. The store calls them.
 
     cell expire_at(const crdt::replica_id& here, std::uint64_t time)
         requires can_expire
@@ -220,43 +239,18 @@ public:
         return with_body(body_.expire_at(here, time));
     }
 
-    cell remove_all([[maybe_unused]] const crdt::replica_id& here)
-        requires has_start
+    cell remove_all(const crdt::replica_id& here)
+        requires crdt::removable<body>
     {
-        if constexpr (crdt::removable<body>) {
-            return with_body(body_.remove_all(here));
-        }
-        return cell();
+        cell delta = with_body(body_.remove_all(here));
+        times_.clear(here, delta.times_);
+        return delta;
     }
 
     [[nodiscard]] bool is_removed() const noexcept
-        requires has_start
+        requires crdt::removable<body>
     {
         return is_empty();
-    }
-
-    [[nodiscard]] crdt::used_numbers start() const noexcept {
-        if constexpr (crdt::removable<body>) {
-            return body_.start();
-        }
-        return {};
-    }
-
-    void start_above([[maybe_unused]] const crdt::used_numbers& used) noexcept {
-        if constexpr (crdt::removable<body>) {
-            body_.start_above(used);
-        }
-    }
-
-    void write_start(crdt::byte_writer& out) const { crdt::write_start(out, body_); }
-
-    void read_start(crdt::byte_reader& in) { crdt::read_start(in, body_); }
-
-    void keep_only(std::span<const crdt::replica_id> writers) {
-        times_.keep_only(writers);
-        if constexpr (crdt::removable<body>) {
-            body_.keep_only(writers);
-        }
     }
 
     [[nodiscard]] bool has_garbage() const {
@@ -265,43 +259,65 @@ public:
                 return true;
             }
         }
-        return times_.has_garbage() || (is_empty() && !times_.is_bottom());
+        return times_.has_garbage() || (is_empty() && !times_.empty());
     }
 
-    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const
-        requires crdt::attributable<body>
-    {
-        return body_.has_writes_of(writer);
-    }
-
-    void collect(const cell& stable, [[maybe_unused]] const crdt::replica_id& here) {
-        if constexpr (crdt::collectable<body>) {
-            body_.collect(stable.body_, here);
-        }
-        times_.collect(stable.times_);
-    }
-
-    cell retire([[maybe_unused]] const crdt::replica_id& here, const cell& stable) {
+    cell collect(const cell& stable, const crdt::replica_id& here) {
         cell delta;
-        if constexpr (crdt::retiring<body>) {
-            delta = with_body(body_.retire(here, stable.body_));
+        if constexpr (crdt::collectable<body>) {
+            delta.body_ = crdt::collect(body_, stable.body_, here);
         }
-        if (is_empty() && times_ == stable.times_) {
-            delta.times_ = times_.retire();
+        times_.collect(stable.times_, here);
+        return delta;
+    }
+
+    void forget(const cell& earlier, const crdt::dot_vector& watermark)
+        requires has_watermarks
+    {
+        if constexpr (crdt::watermarked<body>) {
+            body_.forget(earlier.body_, watermark);
+        }
+        times_.forget(earlier.times_, watermark);
+    }
+
+    [[nodiscard]] cell forgotten(const crdt::dot_vector& watermark) const
+        requires has_watermarks
+    {
+        cell delta;
+        if constexpr (crdt::watermarked<body>) {
+            delta.body_ = body_.forgotten(watermark);
+        }
+        delta.times_ = times_.forgotten(watermark);
+        return delta;
+    }
+
+    [[nodiscard]] cell forgotten(const crdt::dot_vector& watermark, const cell& other) const
+        requires has_watermarks
+    {
+        cell delta;
+        if constexpr (crdt::watermarked<body>) {
+            delta.body_ = body_.forgotten(watermark, other.body_);
+        }
+        delta.times_ = times_.forgotten(watermark, other.times_);
+        return delta;
+    }
+
+    /// Concurrent removals can empty a cell, and each of them leaves its time.
+    cell tidy(const crdt::replica_id& here) {
+        cell delta;
+        if constexpr (crdt::tidyable<body>) {
+            delta.body_ = body_.tidy(here);
+        }
+        if (is_empty()) {
+            times_.clear(here, delta.times_);
         }
         return delta;
     }
 
-    cell prepare_fold(const crdt::replica_id& here)
+    cell fold(const crdt::replica_id& here, const crdt::dot_vector& ended)
         requires crdt::foldable<body>
     {
-        return with_body(body_.prepare_fold(here));
-    }
-
-    cell complete_fold(const crdt::replica_id& here)
-        requires crdt::foldable<body>
-    {
-        return with_body(body_.complete_fold(here));
+        return with_body(body_.fold(here, ended));
     }
 
     // --- The requirements of keeps_rights.
@@ -373,8 +389,8 @@ public:
     }
 
     void write_content(crdt::byte_writer& out) const {
-        // Nodes retire and collect at different times. Only for a removable state do they agree on is_empty().
-        (crdt::removable<body> && !is_empty() ? times_.live() : write_times()).write(out);
+        // Nodes tidy and collect at different times. Only for a removable state do they agree on is_empty().
+        (crdt::removable<body> && !is_empty() ? times_.to_vector() : crdt::version_vector()).write(out);
         crdt::write_content(out, body_);
     }
 

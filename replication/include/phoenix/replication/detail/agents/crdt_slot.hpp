@@ -62,6 +62,9 @@ private:
 
         void apply_to_cell(const cell_change& context) final {
             context.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
+                if constexpr (!has_editor<T>) {
+                    context.store.note_pending_state<T>();
+                }
                 target.change(context.now, context.deadline, context.time,
                               [&](T& state, T& delta) { change(state, delta, target.here); });
             });
@@ -74,7 +77,7 @@ private:
             is_modification = !crdt::is_bottom(delta);
             if constexpr (crdt::keeps_tombstones<T> || (crdt::collectable<T> && !crdt::removable<T>)) {
                 if (state.has_garbage()) {
-                    state.collect(T(state), writer);
+                    static_cast<void>(crdt::collect(state, T(state), writer));
                 }
             }
             return crdt::encode(state);
@@ -87,7 +90,8 @@ private:
             }
             T state = cell_type_of<T>::cell_in(base->cell).state();
             if constexpr (expirable_field<T>) {
-                if (base->is_expired) {
+                // The replica clears such a cell, too. The edit must not reuse the dots that this takes.
+                if (base->is_expired || state.is_removed()) {
                     static_cast<void>(state.remove_all(base->copy));
                 }
             }

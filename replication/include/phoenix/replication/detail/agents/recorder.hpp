@@ -85,9 +85,8 @@ private:
 };
 
 template <class T, class Store>
-    requires std::same_as<T, counter> || std::same_as<T, crdt::folding_counter> ||
-             std::same_as<T, crdt::resettable_counter> || std::same_as<T, crdt::pn_counter> ||
-             std::same_as<T, crdt::grow_counter>
+    requires std::same_as<T, counter> || std::same_as<T, crdt::resettable_counter> ||
+             std::same_as<T, crdt::pn_counter> || std::same_as<T, crdt::grow_counter>
 struct recorder<T, Store> : counter_recorder<Store> {
     using counter_recorder<Store>::counter_recorder;
 };

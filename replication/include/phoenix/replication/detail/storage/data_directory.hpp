@@ -31,6 +31,9 @@ struct snapshot_head {
 /// Returns the path of the file that marks the directory as damaged. The file is removed after the repair.
 [[nodiscard]] std::string damage_mark(const std::string& directory);
 
+/// Returns the path of the file that accept_rollback() creates. The next start removes it.
+[[nodiscard]] std::string rollback_mark(const std::string& directory);
+
 [[nodiscard]] net::task<bool> exists(std::string path);
 
 /// Removes an unfinished file, even if the task is cancelled. Ignores errors, so that they hide no earlier one.

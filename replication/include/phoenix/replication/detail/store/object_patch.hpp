@@ -36,12 +36,13 @@ namespace detail {
 
 /// The steps from one state of an object to a later one.
 struct object_patch {
-    /// A call of object_store::collect() or compact().
+    /// A call of object_store::collect(), forget() or compact().
     struct cleanup {
         cleanup_kind kind;
         /// Empty for the state after the first step.
         crdt::byte_rope stable;
         crdt::replica_id here;
+        crdt::dot_vector watermark;
     };
 
     std::string key;
@@ -108,8 +109,12 @@ void apply_cleanup(T& copy, const object_patch::cleanup& step) {
     const T& stable = step.stable.size() == 0 ? copy : decoded;
     if (step.kind == cleanup_kind::compact) {
         crdt::compact(copy, stable);
+    } else if (step.kind == cleanup_kind::forget) {
+        if constexpr (crdt::forgets_alone<T>) {
+            copy.forget(stable, step.watermark);
+        }
     } else if constexpr (crdt::collectable<T>) {
-        copy.collect(stable, step.here);
+        static_cast<void>(crdt::collect(copy, stable, step.here));
     }
 }
 

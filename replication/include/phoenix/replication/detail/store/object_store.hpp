@@ -17,6 +17,7 @@
 #include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/store/dot_loans.hpp>
 #include <phoenix/replication/detail/store/object_table.hpp>
 #include <phoenix/replication/detail/store/provisional_deadlines.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
@@ -44,6 +45,17 @@
 namespace phoenix::replication {
 
 class working_set;
+
+/// The watermarks that apply to a join (crdt::watermarked). They must outlive the call.
+struct join_marks {
+    /// The sender's. The object loses the dots in it that the received state has not seen. May be null.
+    const crdt::dot_vector* theirs = nullptr;
+
+    /// The receiver's. The received state creates no dots in them.
+    std::span<const crdt::dot_vector* const> own = {};
+
+    [[nodiscard]] bool empty() const noexcept { return theirs == nullptr && own.empty(); }
+};
 
 class object_store {
 public:
@@ -75,7 +87,7 @@ public:
         return found != nullptr ? *found : bottom;
     }
 
-    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, fenced, reloading,
+    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, fenced,
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
@@ -98,6 +110,7 @@ public:
         } else {
             change_object<T>(types_.at<T>(), key, nullptr,
                              [&](unpacked_object& /*object*/, T& state, T& pending) {
+                                 note_pending_state<T>();
                                  pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
                              });
         }
@@ -106,13 +119,12 @@ public:
     /// Sets the deadline of an object whose type is `expirable`. Throws like edit().
     void expire_at(const object_type& type, std::string_view key, std::uint64_t time);
 
-    /// Makes a local change to a packed object without unpacking it. Calls change(form, start) with the plain form of
-    /// its state (crdt/detail/plain_form.hpp) and the bounds of its start(). The form must stay plain, and its
+    /// Makes a local change to a packed object without unpacking it. Calls change(form, clock) with the plain form of
+    /// its state (crdt/detail/plain_form.hpp) and the store's dot_clock. The form must stay plain, and its
     /// keep_last_change() must reduce it to the delta. Returns false, without any change, if change() does, or if the
     /// case is not that simple. The caller then uses edit(), which must have the same result.
     template <class T, class Change>
     [[nodiscard]] bool change_packed(const object_type& type, std::string_view key, Change&& change) {
-        static_assert(!requires(T& state, crdt::byte_reader& in) { state.read_start(in); });
         stored_object* const object = objects_.find(type, key);
         if (object == nullptr || !can_rewrite(*object) || is_restricted_ ||
             key.size() > options_.key_bytes_max) {
@@ -121,7 +133,7 @@ public:
         stored_object::state_buffer room;
         typename T::plain_form form;
         if (!crdt::detail::read_plain(object->encoded_state(room), form) ||
-            !std::forward<Change>(change)(form, start_of_packed(*object))) {
+            !std::forward<Change>(change)(form, dots_)) {
             return false;
         }
         rewritten_.clear();
@@ -136,9 +148,16 @@ public:
     /// Like the overload above, but the object shares large strings with `delta`.
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key, const crdt::byte_rope& delta);
 
+    /// Like the overloads above, for a delta that may have forgotten dots. Observers treat it as a whole state.
+    std::optional<std::size_t> join(std::uint64_t type, std::string_view key, const crdt::byte_source& delta,
+                                    const join_marks& marks);
+
     /// Like join(), but for a whole state. Returns the object's index if the state contained anything new.
     std::optional<std::size_t> join_state(std::uint64_t type, std::string_view key,
-                                          const crdt::byte_source& state);
+                                          const crdt::byte_source& state, const join_marks& marks = {});
+
+    /// Joins an empty state from a sender with this watermark. Returns true if the object has lost data.
+    bool sweep(std::size_t index, const crdt::dot_vector& theirs);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
     /// change made elsewhere. Pending changes are kept. Returns the object's index.
@@ -157,7 +176,8 @@ public:
     /// Like join_state(), for parts of one object that stage() has filled with slices in the version with the id `type`.
     /// They form one change, and each is freed once it is joined. Precondition: there is a part.
     std::optional<std::size_t> join_staged(std::uint64_t type,
-                                           std::vector<std::unique_ptr<unpacked_object>> parts);
+                                           std::vector<std::unique_ptr<unpacked_object>> parts,
+                                           const join_marks& marks = {});
 
     /// The size of the parts that wait for join_staged(). Their owners keep it up to date.
     [[nodiscard]] std::size_t& staged_bytes() noexcept { return staged_bytes_; }
@@ -214,8 +234,50 @@ public:
     static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out);
 
     /// Adds `part` to the object's pending delta, for data that other nodes might otherwise never get. `part` is the
-    /// object itself, or a result of calling part_of() on it.
+    /// object itself, one of its earlier deltas, or a result of its forgotten().
     void publish(std::size_t index, const stored_object& part);
+
+    /// True if the pending deltas may repeat dots of earlier batches, which a receiver may have forgotten.
+    [[nodiscard]] bool has_pending_states() const noexcept { return has_pending_states_; }
+
+    /// Must accompany a change of a T whose delta comes from the program, since that may be a whole state.
+    template <class T>
+    void note_pending_state() noexcept {
+        has_pending_states_ |= crdt::watermarked<T>;
+    }
+
+    /// The source of this incarnation's dots.
+    [[nodiscard]] crdt::dot_clock& dots() noexcept { return dots_; }
+
+    [[nodiscard]] const crdt::dot_clock& dots() const noexcept { return dots_; }
+
+    /// Must be called whenever all pending changes have gone into batches. Returns the counter that the last of these
+    /// announces, which a loan can keep below their dots.
+    std::uint64_t close_dots() noexcept { return loans_.close(dots_); }
+
+    /// See dot_loans. `type` is that of the object for which the dots are meant.
+    [[nodiscard]] std::uint64_t lend_dots(const object_type& type, net::monotonic_time until) {
+        lent_type_ = &type;
+        return loans_.lend(dots_, until);
+    }
+
+    [[nodiscard]] bool redeem_dots(std::uint64_t floor) noexcept { return loans_.redeem(dots_, floor); }
+
+    /// Drops overdue loans, and makes a pending change if a batch must announce dots. Returns the time for the next call.
+    net::monotonic_time serve_loans(net::monotonic_time now) {
+        return lent_type_ != nullptr ? expire_loans(now) : net::no_deadline;
+    }
+
+    /// The dots of the batches that the node has joined; null in a store that is no node's. `joined` must stay valid.
+    [[nodiscard]] const crdt::dot_vector* joined_dots() const noexcept { return joined_dots_; }
+
+    void set_joined_dots(const crdt::dot_vector& joined) noexcept { joined_dots_ = &joined; }
+
+    /// The number of renewals that have arrived after their objects were removed. The store counts those of a
+    /// crdt::expiring; a type with deadlines of its own can add to them.
+    [[nodiscard]] std::uint64_t late_renewals() const noexcept { return late_renewals_; }
+
+    void note_late_renewal() noexcept { ++late_renewals_; }
 
     [[nodiscard]] std::size_t pending() const noexcept { return pending_.size(); }
 
@@ -283,12 +345,6 @@ public:
         }
     }
 
-    /// While this is set, local changes throw errc::reloading.
-    void set_reloading(bool is_reloading) noexcept;
-
-    /// Unless `reason` is empty, local changes throw errc::members_absent with this text.
-    void set_absence_error(std::string reason) noexcept;
-
     /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
     void set_disk_full(bool is_full) noexcept;
 
@@ -305,9 +361,33 @@ public:
     /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change() cannot
     /// tell such a change from a removal.
     void check_memory() {
-        if (is_memory_full()) [[unlikely]] {
+        if (!admits_growth()) [[unlikely]] {
             refuse_growth();
         }
+    }
+
+    /// Like check_memory(), but returns false instead of throwing. describe_full_memory() then gives the reason.
+    [[nodiscard]] bool admits_growth() noexcept {
+        note_growth();
+        if (is_memory_full()) [[unlikely]] {
+            alert();
+            return false;
+        }
+        return true;
+    }
+
+    [[nodiscard]] std::string describe_full_memory() const;
+
+    /// Records a write that needs memory, even if it is refused. Only such a write justifies an early expiry.
+    void note_growth() noexcept { is_growing_ = true; }
+
+    [[nodiscard]] bool take_growth() noexcept { return std::exchange(is_growing_, false); }
+
+    /// Returns a sentence for errc::memory_full about the absent members for which data is kept; usually none.
+    [[nodiscard]] std::string memory_obstacle() const { return memory_obstacle_ ? memory_obstacle_() : ""; }
+
+    void set_memory_obstacle(std::function<std::string()> describe) noexcept {
+        memory_obstacle_ = std::move(describe);
     }
 
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
@@ -316,9 +396,7 @@ public:
     void reset_strict_changes() noexcept { has_strict_changes_ = false; }
 
     /// False if all local changes are refused, whatever their type and key.
-    [[nodiscard]] bool accepts_changes() const noexcept {
-        return !is_frozen() && !is_unread_ && !is_reloading_ && absence_error_.empty();
-    }
+    [[nodiscard]] bool accepts_changes() const noexcept { return !is_frozen() && !is_unread_; }
 
     /// Returns false if changing an object with this type and key would throw. check_change() throws that error.
     [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
@@ -353,9 +431,6 @@ public:
 
     [[nodiscard]] std::uint64_t barriers_answered() const noexcept { return barriers_; }
 
-    /// The numbers above which the dots and shares of a new object start.
-    [[nodiscard]] const crdt::used_numbers& erased_numbers() const noexcept { return used_; }
-
     // --- The compact form. Reading or changing a state unpacks its object; at() and find_object() do not.
 
     /// Returns an object of this store as a typed_object, and keeps it in that form for a while.
@@ -373,6 +448,9 @@ public:
     /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
     void set_packing_alert(std::function<void()> alert) noexcept;
 
+    /// Calls that function, so that the owner looks at its memory.
+    void alert() noexcept;
+
     // --- Garbage collection. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
 
     /// Removes all of an object's content that this node has seen. Throws like edit().
@@ -382,16 +460,20 @@ public:
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
     /// Drops the object's tombstones. If `stable` is empty, nothing is left and no delta is pending, also erases the
-    /// object and returns true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
+    /// object and returns true. May make a change like tidy(). If `stable` is empty, the object's last change must be earlier than first_change_in_use().
     bool collect(std::size_t index, const crdt::byte_source& stable = {});
+
+    /// Like collect(), for a type that forgets alone. `earlier` need not be stable. The node's watermark must contain
+    /// `watermark`, and the batches of all changes in `earlier`.
+    bool forget(std::size_t index, const crdt::dot_vector& watermark, const crdt::byte_source& earlier = {});
 
     /// The number of the first change that an observer still has to read, such as a removal that subscribers must see.
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
     /// These four make a change that leaves the value as it is, without notifying observers. They return false if there
     /// is nothing to change, or if the object cannot be changed now.
-    bool retire(std::size_t index, const crdt::byte_source& stable = {});
-    bool fold(std::size_t index, fold_step step);
+    bool tidy(std::size_t index);
+    bool fold(std::size_t index, const crdt::dot_vector& ended);
     bool take_over(std::size_t index, const crdt::replica_id& ended);
     bool give_rights(std::size_t index, const crdt::held_rights& gift);
 
@@ -407,10 +489,6 @@ public:
     /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use,
     /// or is packed. pack() closes the gaps between packed objects.
     [[nodiscard]] std::unique_ptr<unpacked_object> relocate(std::size_t index);
-
-    /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present
-    /// incarnation has written nothing.
-    void drop_all();
 
     /// Frees some objects from the index `next` on, and advances it. Returns true if work remains. Observers are not told,
     /// so use this only right before the store is destroyed.
@@ -464,6 +542,7 @@ private:
         const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
         const crdt::detail::value_limit::scope limited(value_limit_);
+        const crdt::dot_clock::scope writing(dots_);
         const auto apply = [&](T& state, T& pending) {
             std::forward<Change>(change)(object, state, pending);
         };
@@ -559,7 +638,6 @@ private:
         return object.is_packed() && !object.is_pending() && !is_watched(object);
     }
 
-    [[nodiscard]] static crdt::used_numbers start_of_packed(const stored_object& object);
     /// Completes change_packed() with the state in `rewritten_`.
     [[nodiscard]] bool rewrite_locally(stored_object& object);
     /// Joins a delta in the latest version without unpacking anything. `found` may be null. Returns the object; null if
@@ -568,6 +646,20 @@ private:
                                              std::string_view key, std::span<const std::byte> delta);
 
     void erase(stored_object& object) noexcept;
+
+    net::monotonic_time expire_loans(net::monotonic_time now);
+
+    /// Calls `join()`, which returns true if it has changed the object, and counts a late renewal.
+    template <class Join>
+    bool join_counting_renewal(const unpacked_object& object, bool is_delta, Join&& join);
+
+    /// Completes collect() and forget().
+    bool finish_collection(unpacked_object& object, bool is_bottom, const crdt::byte_source& earlier);
+
+    /// Returns the tombstones that the marks add to the received `parts` of an object; null if there are none.
+    [[nodiscard]] static std::unique_ptr<unpacked_object>
+    find_forgotten(const unpacked_object& object, std::span<const std::unique_ptr<unpacked_object>> parts,
+                   const join_marks& marks);
 
     /// Calls `write(object)`, which returns true if it has made a pending change.
     template <class Write>
@@ -599,6 +691,7 @@ private:
     std::size_t settled_ = 0;
     std::size_t pending_changes_ = 0;
     bool is_kept_together_ = false;
+    bool has_pending_states_ = false;
     /// The result of sorted_pending(), and a buffer that it reuses.
     std::vector<stored_object*> sorted_;
     std::vector<object_order> order_;
@@ -614,10 +707,10 @@ private:
     /// True if a change may be refused even if the key is short enough.
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
-    std::string absence_error_;
+    std::function<std::string()> memory_obstacle_;
     std::size_t exceeded_share_ = 0;
     bool allows_excess_ = false;
-    bool is_reloading_ = false;
+    bool is_growing_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
     bool is_unread_ = false;
@@ -631,8 +724,12 @@ private:
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     std::uint64_t last_removal_ = 0;
-    /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
-    crdt::used_numbers used_;
+    crdt::dot_clock dots_{.writer = self_};
+    dot_loans loans_;
+    /// The type of the last loan; null if there was none.
+    const object_type* lent_type_ = nullptr;
+    const crdt::dot_vector* joined_dots_ = nullptr;
+    std::uint64_t late_renewals_ = 0;
     std::uint64_t barriers_ = 0;
     std::vector<change_observer*> observers_;
     delta_observer* delta_observer_ = nullptr;

@@ -55,7 +55,7 @@ public:
     }
 };
 
-enum class cleanup_kind : std::uint8_t { collect, compact };
+enum class cleanup_kind : std::uint8_t { collect, forget, compact };
 
 /// An observer of every step that changes the state of a watched object (object_store::set_watched), even if readers
 /// see no difference. It must not change any state.
@@ -72,9 +72,9 @@ public:
     /// Called after a change that no delta describes.
     virtual void replaced(const stored_object& object) noexcept = 0;
 
-    /// Called after object_store::collect() or compact(), with their argument.
-    virtual void cleaned(const stored_object& object, cleanup_kind kind,
-                         const crdt::byte_source& stable) noexcept = 0;
+    /// Called after object_store::collect(), forget() or compact(), with their arguments.
+    virtual void cleaned(const stored_object& object, cleanup_kind kind, const crdt::byte_source& stable,
+                         const crdt::dot_vector& watermark = {}) noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -22,6 +22,10 @@
 #include <string_view>
 #include <vector>
 
+namespace phoenix::crdt::detail {
+class deadlines;
+}
+
 namespace phoenix::replication {
 
 class object_type;
@@ -39,9 +43,6 @@ public:
 /// The local changes to an object that are not in a batch yet: one delta, in a class of typed_object. Pooled, since an
 /// object frees it with each batch, and allocates a new one on the next write.
 struct pending_delta : net::detail::pooled {};
-
-/// The two writes of a fold (crdt::foldable).
-enum class fold_step : std::uint8_t { prepare, complete };
 
 /// The properties that packed objects share with their neighbours in memory (object_slabs.hpp).
 struct packed_kind {
@@ -104,11 +105,6 @@ public:
     void write_pending(crdt::byte_writer& out) const;
 
     [[nodiscard]] bool has_garbage() const;
-    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const;
-
-    /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
-    /// Returns null if the type is not removable.
-    [[nodiscard]] std::unique_ptr<unpacked_object> part_of(std::span<const crdt::replica_id> writers) const;
 
     /// Returns a typed_object with the same type, key and state; null if this one is unpacked and has pending changes.
     [[nodiscard]] std::unique_ptr<unpacked_object> clone() const;
@@ -182,7 +178,6 @@ private:
     std::uint32_t has_garbage_ : 1 = 0;
     std::uint32_t can_expire_ : 1 = 0;
     std::uint32_t has_deadline_ : 1 = 0;
-    std::uint32_t has_start_ : 1 = 0;
     std::uint32_t has_repeats_ : 1 = 0;
     std::uint32_t key_bytes_ : 8 = 0;
     std::uint32_t spare_bytes_ : 4 = 0;
@@ -208,9 +203,6 @@ public:
     virtual bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const = 0;
     virtual void write_pending(crdt::byte_writer& out) const = 0;
     [[nodiscard]] virtual bool has_garbage() const = 0;
-    [[nodiscard]] virtual bool has_writes_of(const crdt::replica_id& writer) const = 0;
-    [[nodiscard]] virtual std::unique_ptr<unpacked_object>
-    part_of(std::span<const crdt::replica_id> writers) const = 0;
     [[nodiscard]] virtual std::unique_ptr<unpacked_object> clone() const = 0;
     [[nodiscard]] virtual std::uint64_t deadline() const = 0;
     [[nodiscard]] virtual bool is_expired(std::uint64_t cluster_time) const = 0;
@@ -236,8 +228,7 @@ public:
     virtual void absorb(unpacked_object& other, object_delta* effect) = 0;
 
     /// Takes the state of `copy`, an object of the same type, and joins the pending changes, which stay pending.
-    /// Later writes by `writer`, if that is not null, never reuse a dot or a counter total of the replaced state.
-    virtual void restore(unpacked_object& copy, const crdt::replica_id* writer) = 0;
+    virtual void restore(unpacked_object& copy) = 0;
 
     /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
     virtual void compact(std::span<const std::byte> stable) = 0;
@@ -245,12 +236,9 @@ public:
     /// Like the overload above, with the object's current state as `stable`.
     virtual void compact() = 0;
 
-    /// Replaces the state with bottom, without a delta.
-    virtual void drop() = 0;
-
     virtual void clear_pending() noexcept = 0;
 
-    /// Adds the state of `part` to the pending changes. `part` is this object, or a result of part_of().
+    /// Adds the state of `part` to the pending changes. `part` is an unpacked object of the same type.
     virtual void publish(const stored_object& part) = 0;
 
     // --- The rarer steps of a local write. They are virtual, so that only the file that registers a type compiles them.
@@ -267,19 +255,25 @@ public:
     // --- Garbage collection (crdt/gc.hpp). Each function does nothing if the type lacks support.
     // `stable` is an encoded state; empty means the current state.
 
+    /// Returns the deadlines of a crdt::expiring state; null for other types.
+    [[nodiscard]] virtual const crdt::detail::deadlines* deadlines() const noexcept = 0;
+
     /// True if readers see nothing. The store caches the result in is_removed().
     [[nodiscard]] virtual bool shows_nothing() const noexcept = 0;
 
-    [[nodiscard]] virtual crdt::used_numbers start() const noexcept = 0;
-    virtual void start_above(const crdt::used_numbers& used) noexcept = 0;
+    /// Return true if the state is bottom afterwards. A write that collect() makes is pending, and added to `effect`.
+    virtual bool collect(const crdt::byte_source& stable, const crdt::replica_id& here,
+                         object_delta* effect) = 0;
+    virtual bool forget(const crdt::byte_source& earlier, const crdt::dot_vector& watermark) = 0;
 
-    /// Returns true if the state is bottom afterwards.
-    virtual bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
+    /// Returns a new object with the result of crdt::watermarked's forgotten(); null if that is bottom. `other` is an
+    /// unpacked object of the same type, or null.
+    [[nodiscard]] virtual std::unique_ptr<unpacked_object> forgotten(const crdt::dot_vector& watermark,
+                                                                     const stored_object* other) const = 0;
 
-    /// retire() and fold() return true if they have made a change, which is then pending, and added to `effect`.
-    virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
-                        object_delta* effect) = 0;
-    virtual bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) = 0;
+    /// tidy() and fold() return true if they have made a change, which is then pending, and added to `effect`.
+    virtual bool tidy(const crdt::replica_id& here, object_delta* effect) = 0;
+    virtual bool fold(const crdt::replica_id& here, const crdt::dot_vector& ended, object_delta* effect) = 0;
 
     /// See crdt::keeps_rights. The changes are made like that of fold(). Only a crdt::bounded_counter gives rights.
     virtual void find_rights(std::vector<crdt::held_rights>& found) const = 0;
@@ -293,14 +287,10 @@ public:
 
     // --- Packing.
 
-    /// True if write_state() and write_start() describe the object completely.
-    [[nodiscard]] virtual bool is_packable() const noexcept = 0;
+    [[nodiscard]] virtual bool has_pending_delta() const noexcept = 0;
 
-    /// See crdt::write_start().
-    virtual void write_start(crdt::byte_writer& out) const = 0;
-
-    /// Fills a new object with the output of write_state() and write_start(). `start` may be empty.
-    virtual void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) = 0;
+    /// Fills a new object with the output of write_state().
+    virtual void read_packed(std::span<const std::byte> state) = 0;
 
 protected:
     /// Returns a new object with the same type and key.

@@ -11,6 +11,7 @@
 #include <phoenix/net/detail/frame_pool.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -108,19 +109,10 @@ public:
 
     [[nodiscard]] std::size_t block_bytes() const noexcept override { return sizeof(*this); }
 
-    [[nodiscard]] bool is_packable() const noexcept override {
-        // Without start(), the numbers that collect() leaves in a state cannot be saved.
-        return pending_ == nullptr && (crdt::removable<T> || !crdt::collectable<T>);
-    }
+    [[nodiscard]] bool has_pending_delta() const noexcept override { return pending_ != nullptr; }
 
-    void write_start(crdt::byte_writer& out) const override { crdt::write_start(out, state_); }
-
-    void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) override {
+    void read_packed(std::span<const std::byte> state) override {
         crdt::detail::assign_in_place(state_, [&] { return crdt::decode<T>(state); });
-        if (!start.empty()) {
-            crdt::byte_reader in(start);
-            crdt::read_start(in, state_);
-        }
     }
 
     [[nodiscard]] const T& state() const noexcept { return state_; }
@@ -166,9 +158,7 @@ public:
     void join(std::span<const std::byte> delta, object_delta* effect) override {
         if (effect == nullptr && changed() == 0) {
             // The object is new, so the delta is its state.
-            const crdt::used_numbers used = start();
-            read_packed(delta, {});
-            start_above(used);
+            read_packed(delta);
         } else {
             join_state(crdt::decode<T>(delta), effect);
         }
@@ -190,44 +180,20 @@ public:
     [[gnu::cold]] void absorb(unpacked_object& other, object_delta* effect) override {
         T& theirs = static_cast<typed_object&>(other).state_;
         constexpr crdt::slice_purpose purpose = crdt::slice_purpose::transfer;
-        // Without start(), replace() would lose the numbers that collect() has left in the state.
-        const bool is_replaceable = crdt::removable<T> || !crdt::collectable<T> || changed() == 0;
         if (effect != nullptr) {
             join_state(std::move(theirs), effect);
-        } else if (crdt::sliceable<T> && is_replaceable && other.is_large(purpose) && !is_large(purpose)) {
+        } else if (crdt::sliceable<T> && other.is_large(purpose) && !is_large(purpose)) {
             theirs.join(state_);
-            replace(std::move(theirs));
+            state_ = std::move(theirs);
         } else {
             state_.join(theirs);
         }
     }
 
-    [[gnu::cold]] void restore(unpacked_object& copy,
-                               [[maybe_unused]] const crdt::replica_id* writer) override {
+    [[gnu::cold]] void restore(unpacked_object& copy) override {
         T& restored = static_cast<typed_object&>(copy).state_;
         if (pending_ != nullptr) {
             restored.join(pending_->state);
-        }
-        copy.start_above(start());
-        if constexpr (crdt::removable<T>) {
-            // Don't reuse the old state's dots, even those that `copy` lacks: other nodes may treat them as removed.
-            if (writer != nullptr) {
-                // A join rebuilds the indexes of a damaged state, but would take too long for a large one.
-                T old;
-                if (is_large(crdt::slice_purpose::transfer)) {
-                    old = std::move(state_);
-                } else {
-                    old.join(state_);
-                }
-                state_ = std::move(restored);
-                (void)old.remove_all(*writer);
-                old.collect(old, *writer);
-                // A higher dot counter must be corrupt. Continuing from such a value could exhaust the counter.
-                constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
-                start_above({.dots = old.start().dots <= dots_max ? old.start().dots : 0,
-                             .totals = old.start().totals});
-                return;
-            }
         }
         state_ = std::move(restored);
     }
@@ -326,19 +292,6 @@ public:
         return false;
     }
 
-    [[nodiscard]] crdt::used_numbers start() const noexcept override {
-        if constexpr (crdt::removable<T>) {
-            return state_.start();
-        }
-        return {};
-    }
-
-    void start_above(const crdt::used_numbers& used) noexcept override {
-        if constexpr (crdt::removable<T>) {
-            state_.start_above(used);
-        }
-    }
-
     [[nodiscard]] bool has_garbage() const override {
         if constexpr (crdt::collectable<T>) {
             return state_.has_garbage();
@@ -346,34 +299,47 @@ public:
         return false;
     }
 
-    [[nodiscard, gnu::cold]] bool has_writes_of(const crdt::replica_id& writer) const override {
-        if constexpr (crdt::attributable<T>) {
-            return state_.has_writes_of(writer);
-        }
-        // A type that cannot tell may have such writes.
-        return true;
-    }
-
-    [[gnu::cold]] bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {
+    [[gnu::cold]] bool collect(const crdt::byte_source& stable, const crdt::replica_id& here,
+                               object_delta* effect) override {
         if constexpr (crdt::collectable<T>) {
-            with_state(stable, [&](const T& earlier) { state_.collect(earlier, here); });
+            with_state(stable,
+                       [&](const T& earlier) { add_pending(crdt::collect(state_, earlier, here), effect); });
         }
         return crdt::is_bottom(state_);
     }
 
-    [[gnu::cold]] bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
-                              object_delta* effect) override {
-        if constexpr (crdt::retiring<T>) {
-            return with_state(
-                stable, [&](const T& earlier) { return add_pending(state_.retire(here, earlier), effect); });
+    [[gnu::cold]] bool forget(const crdt::byte_source& earlier, const crdt::dot_vector& watermark) override {
+        if constexpr (crdt::forgets_alone<T>) {
+            with_state(earlier, [&](const T& state) { state_.forget(state, watermark); });
+        }
+        return crdt::is_bottom(state_);
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>
+    forgotten(const crdt::dot_vector& watermark, const stored_object* other) const override {
+        std::unique_ptr<unpacked_object> made;
+        if constexpr (crdt::watermarked<T>) {
+            T gone = other != nullptr ? state_.forgotten(watermark, from(*other).state_)
+                                      : state_.forgotten(watermark);
+            if (!crdt::is_bottom(gone)) {
+                made = create_empty();
+                static_cast<typed_object&>(*made).state_ = std::move(gone);
+            }
+        }
+        return made;
+    }
+
+    [[gnu::cold]] bool tidy(const crdt::replica_id& here, object_delta* effect) override {
+        if constexpr (crdt::tidyable<T>) {
+            return add_pending(state_.tidy(here), effect);
         }
         return false;
     }
 
-    [[gnu::cold]] bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) override {
+    [[gnu::cold]] bool fold(const crdt::replica_id& here, const crdt::dot_vector& ended,
+                            object_delta* effect) override {
         if constexpr (crdt::foldable<T>) {
-            return add_pending(
-                step == fold_step::prepare ? state_.prepare_fold(here) : state_.complete_fold(here), effect);
+            return add_pending(state_.fold(here, ended), effect);
         }
         return false;
     }
@@ -408,21 +374,23 @@ public:
         }
     }
 
-    [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object>
-    part_of(std::span<const crdt::replica_id> writers) const override {
-        std::unique_ptr<unpacked_object> part;
-        if constexpr (crdt::removable<T>) {
-            part = copy();
-            static_cast<typed_object&>(*part).state_.keep_only(writers);
-        }
-        return part;
-    }
-
     [[nodiscard]] std::unique_ptr<unpacked_object> clone() const override {
-        return pending_ == nullptr ? copy() : nullptr;
+        std::unique_ptr<unpacked_object> made;
+        if (pending_ == nullptr) {
+            made = create_empty();
+            static_cast<typed_object&>(*made).state_.join(state_);
+        }
+        return made;
     }
 
-    [[gnu::cold]] void drop() override { state_ = T(); }
+    [[nodiscard]] const crdt::detail::deadlines* deadlines() const noexcept override {
+        if constexpr (requires {
+                          { state_.deadlines() } -> std::same_as<const crdt::detail::deadlines&>;
+                      }) {
+            return &state_.deadlines();
+        }
+        return nullptr;
+    }
 
     [[nodiscard]] std::uint64_t deadline() const override {
         if constexpr (expirable<T>) {
@@ -454,21 +422,6 @@ private:
 
     [[gnu::cold]] static void write_bottom(crdt::byte_writer& out) { crdt::encode(out, T()); }
 
-    /// Returns a new object with the same state and without pending changes.
-    [[nodiscard, gnu::noinline]] std::unique_ptr<unpacked_object> copy() const {
-        std::unique_ptr<unpacked_object> made = create_empty();
-        static_cast<typed_object&>(*made).state_.join(state_);
-        made->start_above(start());
-        return made;
-    }
-
-    /// Replaces the state, but keeps start(), the lower bound for new dots and counter totals.
-    [[gnu::noinline]] void replace(T&& other) {
-        const crdt::used_numbers used = start();
-        state_ = std::move(other);
-        start_above(used);
-    }
-
     /// Calls `use` with the decoded state, or with the current state if `encoded` is empty.
     template <class Use>
     auto with_state(const crdt::byte_source& encoded, Use&& use) {
@@ -494,7 +447,7 @@ private:
 
     void join_state(T&& theirs, object_delta* effect) {
         if (effect == nullptr && changed() == 0) {
-            replace(std::move(theirs)); // the object is new
+            state_ = std::move(theirs); // the object is new
         } else if (effect == nullptr) {
             state_.join(theirs);
         } else {

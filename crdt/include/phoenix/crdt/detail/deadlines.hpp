@@ -1,0 +1,135 @@
+// The deadlines of an expiring state (expiring.hpp), and their spares.
+//
+// Removing an object removes its deadline, so that nothing is left of it. A concurrent write survives the removal, and
+// would then last forever. So each write under a deadline leaves a *spare* of that deadline, under a new dot. The latest
+// spare applies if no other deadline is left.
+//
+// Deltas of different replicas arrive in any order, so no replica may replace the spare of another one, not even that
+// of its node's earlier incarnation: a third replica could get the replacement before the write, and remove it with the
+// object. tests/models/watermarks.py is a model of these rules.
+#pragma once
+
+#include <phoenix/crdt/detail/dotted_values.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <vector>
+
+namespace phoenix::crdt::detail {
+
+inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
+
+enum class deadline_kind : std::uint8_t {
+    /// A deadline that travels in the same delta as the object's first data.
+    initial,
+    /// Any later deadline. It can arrive before the data for which it is meant.
+    renewal,
+    spare,
+};
+
+struct deadline_entry {
+    deadline_kind kind = deadline_kind::initial;
+    std::uint64_t time = no_expiry;
+
+    friend bool operator==(const deadline_entry&, const deadline_entry&) = default;
+
+    /// The time is written plus 1, so that `no_expiry` takes one byte.
+    void write(byte_writer& out) const {
+        out.write_varint(static_cast<std::uint64_t>(kind));
+        out.write_varint(time + 1);
+    }
+
+    [[nodiscard]] static deadline_entry read(byte_reader& in);
+};
+
+/// The mutators join their change into `delta`. The other functions are those of causal.hpp, compiled only once.
+class deadlines {
+public:
+    /// Returns the deadline that applies; `no_expiry` if there is none.
+    [[nodiscard]] std::uint64_t latest() const noexcept {
+        const dot_fun<deadline_entry>& all = entries_.store().values();
+        return all.size() == 1 ? all.begin()->value.time : latest_of_many();
+    }
+
+    /// True if there is neither a deadline nor a spare.
+    [[nodiscard]] bool empty() const noexcept { return entries_.store().empty(); }
+
+    /// True if there is no deadline other than spares. A removal, but no other change, makes this true again.
+    [[nodiscard]] bool has_only_spares() const noexcept;
+
+    /// True if there is a renewal, and `joined` has the writes of all other replicas that have set a deadline. So the
+    /// renewal has not overtaken the deadline that it replaces.
+    [[nodiscard]] bool has_renewal_after(const dot_vector& joined) const;
+
+    [[nodiscard]] bool has_renewal_of(node_id node) const noexcept;
+
+    /// Replaces all deadlines and spares by `no_expiry`, for an object that starts anew.
+    void start(const replica_id& here, deadlines& delta);
+
+    /// Replaces the deadlines, but no spare.
+    void renew(const replica_id& here, std::uint64_t time, deadlines& delta);
+
+    /// Replaces the spare of `here` by one of latest(). The dot is new even if the time is the same, since a concurrent
+    /// removal may have seen the old one.
+    void leave_spare(const replica_id& here, deadlines& delta);
+
+    void clear(const replica_id& here, deadlines& delta);
+
+    /// For an object that shows nothing. Removes everything but the renewals of other replicas, whose data may still be
+    /// on its way.
+    void tidy(const replica_id& here, deadlines& delta);
+
+    /// Removes the spares of the replicas that are closed in `ended`, except for one that applies. All replicas have
+    /// their writes, so no removal can miss these any more. If the object shows nothing, their deadlines go, too.
+    void fold(const replica_id& here, const dot_vector& ended, bool shows_nothing, deadlines& delta);
+
+    [[nodiscard]] bool has_garbage() const;
+    void collect(const deadlines& stable, const replica_id& here);
+    void forget(const deadlines& earlier, const dot_vector& watermark);
+    [[nodiscard]] deadlines forgotten(const dot_vector& watermark) const;
+    [[nodiscard]] deadlines forgotten(const dot_vector& watermark, const deadlines& other) const;
+
+    void join(const deadlines& theirs) {
+        if (!theirs.is_unwritten()) {
+            join_written(theirs);
+        }
+    }
+
+    [[nodiscard]] deadlines delta_and_merge(const deadlines& theirs);
+    [[nodiscard]] bool leq(const deadlines& theirs) const;
+
+    [[nodiscard]] bool is_bottom() const noexcept { return entries_.is_bottom(); }
+
+    [[nodiscard]] causal_digest digest(std::uint64_t seed) const;
+    [[nodiscard]] deadlines delta_since(const causal_digest& theirs) const;
+    [[nodiscard]] std::vector<deadlines> decompose() const;
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const;
+    void explain(explanation& facts) const;
+
+    friend bool operator==(const deadlines&, const deadlines&) = default;
+
+    void write(byte_writer& out) const { is_unwritten() ? write_bottom(out) : write_written(out); }
+
+    /// Writes a context without replicas, and no entries.
+    static void write_bottom(byte_writer& out) {
+        out.write_varint(0);
+        out.write_varint(0);
+    }
+
+    [[nodiscard]] static deadlines read(byte_reader& in);
+
+private:
+    /// True for the deltas of most writes.
+    [[nodiscard]] bool is_unwritten() const noexcept { return entries_.context().slot_count() == 0; }
+
+    [[nodiscard, gnu::pure]] std::uint64_t latest_of_many() const noexcept;
+    void join_written(const deadlines& theirs);
+    void write_written(byte_writer& out) const;
+    [[nodiscard]] static deadlines with(dotted_values<deadline_entry>&& entries);
+
+    dotted_values<deadline_entry> entries_;
+};
+
+} // namespace phoenix::crdt::detail

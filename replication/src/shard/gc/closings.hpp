@@ -1,0 +1,212 @@
+// Closings: the only step of garbage collection that needs all holders of a shard.
+//
+//   node.add(closer);                               // before all protocols that carry data or votes
+//   closer.seal(draft);                             // with each barrier row: garbage_collector::answer()
+//   co_await closer.pass();
+//   if (closer.completed().ended.is_closed(origin)) { ... }
+//
+// The first holder, the *closer*, runs a closing after an incarnation has ended, and when a holder asks for one. It
+// consists of two barriers (shard/progress/barriers.hpp), which the same processes answer from their disks:
+//
+// 1. A holder answers the first one only if it has the closer's *view*: the same holders in the same incarnations, and
+//    no link to any other process. The closer then has all batches of the ended incarnations that can still reach any
+//    holder. Its vector is the *horizon*.
+// 2. A holder answers the second one with a *promise* once it has the horizon, unless its view has changed meanwhile.
+//
+// With all promises, the closing is complete. The lost batches of the ended incarnations then count as joined, and a
+// copy that has missed the closing is refused (cluster/closing_ledger.hpp). For that, this protocol sends the state of
+// the ledger ahead of all data on each link. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "base/builtin_protocol.hpp"
+#include "base/change_signal.hpp"
+#include "cluster/closing_ledger.hpp"
+#include "shard/progress/barriers.hpp"
+#include "shard/replicator/replicator.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Returns the reason for which a node with outdated data is refused, and the ways to go on.
+[[nodiscard]] std::string describe_outdated(node_id node);
+
+class closings final : public builtin_protocol {
+public:
+    /// The arguments must outlive the protocol. `ticked` is notified at the end of each tick.
+    closings(replicator& delta, barriers& rounds, const gc_options& options, change_signal& ticked) noexcept
+        : delta_(delta), acks_(delta.acks()), members_(acks_.members()), ledger_(members_.closings()),
+          barriers_(rounds), options_(options), ticked_(ticked) {}
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
+
+    /// Such nodes take part in Raft groups.
+    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+
+    /// True if the host must drop all further frames of a link. The link stays for a moment, so that the peer can find
+    /// out why.
+    [[nodiscard]] bool is_refused(link_id link) const noexcept { return refused_.contains(link); }
+
+    /// While `may_miss` returns true, this node takes part in no closing.
+    void set_may_miss_members(std::function<bool()> may_miss) { may_miss_members_ = std::move(may_miss); }
+
+    /// Adds this node's part in closings to a row of barriers::seal(). The ledger must be saved before it is published.
+    void seal(codec::barrier& row);
+
+    /// Must be called when the node has a new incarnation.
+    void restart() noexcept;
+
+    /// Waits until a closing has completed whose first barrier this node has answered after the call.
+    [[nodiscard]] net::task<> pass();
+
+    /// Makes the next closing close a process that this node has found in an object, and knows to have ended.
+    void note_ended(const crdt::replica_id& process);
+
+    [[nodiscard]] const closing& completed() const noexcept { return ledger_.completed(); }
+
+    /// True if this process has run the completed closing, and has answered no other closer since. No other process can
+    /// become the latest closer before it has the batches that this one has made until then.
+    [[nodiscard]] bool is_latest_closer() const noexcept { return is_latest_closer_; }
+
+    /// Returns the node for which a wanted closing waits; 0 if there is none.
+    [[nodiscard]] node_id find_blocker() const;
+
+private:
+    struct link_state {
+        crdt::replica_id peer;
+        /// The ids and the closing_ledger::news() of which the peer was told. `news` is empty on a new link.
+        codec::closing_id completed = {};
+        codec::closing_id promised = {};
+        std::optional<std::uint64_t> news = {};
+        /// The peer's last report, and the bytes of one that is still arriving.
+        std::optional<closing_standing> standing = {};
+        std::vector<std::byte> partial = {};
+    };
+
+    struct refusal {
+        std::string reason;
+        net::monotonic_time due;
+    };
+
+    // --- Links.
+
+    [[nodiscard]] copy_contents contents() const;
+    void receive_state(net::monotonic_time now, link_id link, const closing_state& theirs);
+    void refuse(net::monotonic_time now, link_id link, std::string reason);
+    void send_reports(protocol_output& out);
+    /// Acts on a closing that has completed since the last call.
+    void apply_completed(net::monotonic_time now);
+
+    // --- The view.
+
+    /// Notes the incarnations that the member list has replaced.
+    void watch_members();
+    /// Returns the participants of barriers and this node, ascending.
+    [[nodiscard]] std::vector<crdt::replica_id> find_holders() const;
+    /// Returns the incarnations that a closing would close now.
+    [[nodiscard]] crdt::dot_vector find_ended() const;
+    /// Returns a node that has had a link to this process, and is neither a participant nor removed; 0 if there is none.
+    [[nodiscard]] node_id find_guest() const;
+    /// Returns a guest, or else a participant that cannot be reached; 0 if there is none.
+    [[nodiscard]] node_id find_absent() const;
+    /// Returns barriers::view(); 0 while this node may not know all holders.
+    [[nodiscard]] std::uint64_t view() const;
+
+    // --- The steps of a closing.
+
+    void advance();
+    void open_if_wanted();
+    /// Ends the closer's present barrier if all holders have answered it.
+    void conclude();
+    void answer(const codec::vector_entry& opening);
+    void give_up() noexcept;
+    /// Returns the row of a closer whose first barrier this node can answer; null if there is none.
+    [[nodiscard]] const codec::barrier* find_opening() const;
+    [[nodiscard]] bool may_promise() const noexcept;
+    /// Returns a holder that has not answered the present barrier of the closing; 0 if all have.
+    [[nodiscard]] node_id find_silent() const;
+    [[nodiscard]] bool is_answered(const closing& other) const noexcept;
+
+    [[nodiscard]] bool is_closer() const noexcept {
+        return view_ != 0 && answered_.origin == to_wire(delta_.self());
+    }
+
+    /// Returns the value for codec::barrier::wants.
+    [[nodiscard]] std::uint64_t wants() const noexcept {
+        return wanted_ > passed_ ? completed().id.number + 1 : 0;
+    }
+
+    replicator& delta_;
+    ack_exchange& acks_;
+    member_list& members_;
+    closing_ledger& ledger_;
+    barriers& barriers_;
+    const gc_options& options_;
+    change_signal& ticked_;
+    std::function<bool()> may_miss_members_;
+    std::map<link_id, link_state> links_;
+    std::map<link_id, refusal> refused_;
+    /// For each row of the member list, its incarnation as of `arrivals_`.
+    std::map<node_id, std::uint64_t> incarnations_;
+    std::uint64_t arrivals_ = 0;
+    /// For each closer, the last first barrier that this process has answered.
+    std::map<node_id, codec::vector_entry> openings_;
+    /// The nodes that have had a link to this process.
+    std::set<node_id> met_;
+
+    /// The closer and the request of the last first barrier that this process has answered.
+    codec::vector_entry answered_;
+    /// The view of that closing, and its holders; 0 once it has completed, or this process has given up on it.
+    std::uint64_t view_ = 0;
+    std::vector<crdt::replica_id> holders_;
+    /// That closing, once its closer has fixed the horizon.
+    std::optional<closing> offer_;
+    /// The closer's latest barrier. `is_opening_` is true from its first request until the next seal().
+    std::uint64_t request_ = 0;
+    bool is_opening_ = false;
+    bool is_latest_closer_ = false;
+
+    /// The calls of pass(): all, those before `answered_`, and those that may return. `passed_ <= noted_ <= wanted_`.
+    std::uint64_t wanted_ = 0;
+    std::uint64_t noted_ = 0;
+    std::uint64_t passed_ = 0;
+    /// The result of wants() in the last row.
+    std::uint64_t sealed_wants_ = 0;
+
+    /// The last closing that apply_completed() has seen, and whether its origins wait for the horizon.
+    codec::closing_id applied_;
+    bool awaits_horizon_ = false;
+    /// The value of closing_ledger::revision() at the last send_reports(); empty if there is a new link.
+    std::optional<std::uint64_t> reported_;
+    /// A sum of counters that changes whenever advance() may have something to do.
+    std::uint64_t changes_seen_ = 0;
+    /// The time of the last tick.
+    net::monotonic_time now_{};
+    /// The time from which ended incarnations call for a closing; no_deadline if all are closed.
+    net::monotonic_time closing_due_ = net::no_deadline;
+    /// The time at which a request or a closing counts as lost, and the time of the next advance().
+    net::monotonic_time retry_due_ = net::no_deadline;
+    net::monotonic_time advance_due_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication
