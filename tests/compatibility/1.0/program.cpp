@@ -18,6 +18,7 @@
 #include <phoenix/crdt/conflict/versioned.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
 #include <phoenix/crdt/encoded.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/expiring.hpp>

@@ -16,6 +16,7 @@
 // Not thread-safe.
 #pragma once
 
+#include "shard/delta/batch_builder.hpp"
 #include "shard/rejoin/retired_origins.hpp"
 #include "shard/rejoin/uncovered_objects.hpp"
 
