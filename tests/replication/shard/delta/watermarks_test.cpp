@@ -205,6 +205,27 @@ BOOST_AUTO_TEST_CASE(a_published_object_creates_no_dots_under_the_watermark) {
     BOOST_TEST(bench.set(0, "shelf").empty());
 }
 
+BOOST_AUTO_TEST_CASE(a_published_object_has_the_tombstones_that_its_node_has_forgotten) {
+    part_lab node;
+    node.add("shelf", "tea");
+    text_set elsewhere = node.objects.read<text_set>("shelf");
+    node.objects.edit<text_set>("shelf", [](auto&& set) { set.remove("tea"); });
+    node.close();
+    node.context.marks.raise({node.joined.vector.entries(), node.joined.dots});
+    BOOST_TEST_REQUIRE(node.objects.forget(0, node.joined.dots));
+    node.add("shelf", "salt");
+    node.close();
+    text_set with_state = elsewhere;
+    with_state.join(node.objects.read<text_set>("shelf"));
+    BOOST_TEST_REQUIRE(with_state.contains("tea"));
+
+    node.context.marks.publish(0);
+    crdt::byte_writer published;
+    node.objects.write_pending(node.objects.at(0), published);
+    elsewhere.join(crdt::decode<text_set>(published.bytes()));
+    BOOST_TEST((elsewhere.contains("salt") && !elsewhere.contains("tea")));
+}
+
 BOOST_AUTO_TEST_CASE(objects_keep_the_watermark_of_a_broken_transfer) {
     forgetful_lab bench(3);
     bench.break_transfer();
