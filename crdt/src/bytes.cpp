@@ -14,12 +14,9 @@ namespace {
 
 constexpr std::size_t varint_bytes_max = 10;
 
-// Most long varints are times and incarnations, which take eight bytes. They are converted as one word.
-constexpr bool has_word_varints = std::endian::native == std::endian::little;
-constexpr std::uint64_t word_varint_min = std::uint64_t{1} << 49;
+// Varints of up to eight bytes, such as times and incarnations, are converted as one word.
 constexpr std::uint64_t word_varint_max = (std::uint64_t{1} << 56) - 1;
 constexpr std::uint64_t high_bits = 0x8080'8080'8080'8080;
-constexpr std::uint64_t continuation_bits = high_bits >> 8;
 
 /// Puts seven bits of `value` into each byte.
 [[nodiscard]] constexpr std::uint64_t spread_septets(std::uint64_t value) noexcept {
@@ -35,35 +32,40 @@ constexpr std::uint64_t continuation_bits = high_bits >> 8;
     return (word & 0x0fff'ffff) | word >> 32 << 28;
 }
 
-template <class Number>
-void write_fixed(byte_writer& out, Number value) {
-    if constexpr (std::endian::native == std::endian::little) {
-        return out.write_raw(std::as_bytes(std::span(&value, 1)));
+/// Returns true if any of the floating-point numbers is -0.0 or NaN. `Bits` is an unsigned number of their size.
+template <class Bits>
+[[nodiscard]] bool find_odd_floats(std::span<const std::byte> numbers, Bits infinity) noexcept {
+    // g++ 12 does not vectorize loops at -O2.
+    using lanes [[gnu::vector_size(16)]] = Bits;
+    constexpr Bits sign = Bits{1} << (8 * sizeof(Bits) - 1);
+    lanes found{};
+    const auto add = [&](const std::byte* from, std::size_t size) {
+        lanes raw{};
+        std::memcpy(&raw, from, size);
+        const lanes magnitude = raw & ~sign;
+        // The first difference is negative for NaN, and the second for a zero.
+        found |= (infinity - magnitude) | ((magnitude - 1) & raw);
+    };
+    const std::size_t whole = numbers.size() - numbers.size() % sizeof(lanes);
+    for (std::size_t at = 0; at < whole; at += sizeof(lanes)) {
+        add(&numbers[at], sizeof(lanes));
     }
-    std::array<std::byte, sizeof value> bytes;
-    for (std::byte& each : bytes) {
-        each = static_cast<std::byte>(value);
-        value >>= 8;
+    if (whole < numbers.size()) {
+        add(&numbers[whole], numbers.size() - whole);
     }
-    out.write_raw(bytes);
-}
-
-template <class Number>
-[[nodiscard]] Number read_fixed(byte_reader& in) {
-    Number value = 0;
-    if constexpr (std::endian::native == std::endian::little) {
-        std::memcpy(&value, in.read_raw(sizeof value).data(), sizeof value);
-        return value;
+    Bits any = 0;
+    for (std::size_t lane = 0; lane < sizeof(lanes) / sizeof(Bits); ++lane) {
+        any |= found[lane];
     }
-    int shift = 0;
-    for (const std::byte each : in.read_raw(sizeof value)) {
-        value |= static_cast<Number>(each) << shift;
-        shift += 8;
-    }
-    return value;
+    return (any & sign) != 0;
 }
 
 } // namespace
+
+bool detail::has_odd_floats(std::span<const std::byte> numbers, std::size_t bytes_each) noexcept {
+    return bytes_each == 4 ? find_odd_floats(numbers, value_bytes<float>::infinity)
+                           : find_odd_floats(numbers, value_bytes<double>::infinity);
+}
 
 void byte_writer::append(std::span<const std::byte> data) {
     constexpr std::size_t capacity_min = 32;
@@ -155,9 +157,15 @@ byte_writer& byte_writer::operator=(byte_writer&& other) noexcept {
 }
 
 void byte_writer::write_long_varint(std::uint64_t value) {
-    if (has_word_varints && value >= word_varint_min && value <= word_varint_max && room() >= sizeof value) {
-        const std::uint64_t word = spread_septets(value) | continuation_bits;
-        std::memcpy(buffer_.data() + std::exchange(size_, size_ + sizeof word), &word, sizeof word);
+    if (value - 0x80 <= word_varint_max - 0x80 && room() >= sizeof value) [[likely]] {
+        if (value < 0x4000) {
+            const auto pair = static_cast<std::uint16_t>((value + (value & 0x3f80)) | 0x80);
+            std::memcpy(buffer_.data() + std::exchange(size_, size_ + sizeof pair), &pair, sizeof pair);
+            return;
+        }
+        const std::size_t further = static_cast<std::size_t>(63 - std::countl_zero(value)) * 37 >> 8; // / 7
+        const std::uint64_t word = spread_septets(value) | high_bits >> (64 - 8 * further);
+        std::memcpy(buffer_.data() + std::exchange(size_, size_ + further + 1), &word, sizeof word);
         return;
     }
     write_varint_bytewise(value);
@@ -179,25 +187,13 @@ void byte_writer::write_long_varint(std::uint64_t value) {
     }
 }
 
-void byte_writer::write_fixed64(std::uint64_t value) {
-    write_fixed(*this, value);
-}
-
-void byte_writer::write_fixed32(std::uint32_t value) {
-    write_fixed(*this, value);
-}
-
-std::uint64_t byte_reader::read_fixed64() {
-    return read_fixed<std::uint64_t>(*this);
-}
-
-std::uint32_t byte_reader::read_fixed32() {
-    return read_fixed<std::uint32_t>(*this);
-}
-
 std::uint64_t byte_reader::read_long_varint() {
-    if (std::uint64_t word = 0; has_word_varints && remaining() >= sizeof word) {
+    if (std::uint64_t word = 0; remaining() >= sizeof word) {
         std::memcpy(&word, data_.data() + position_, sizeof word);
+        if ((word & 0x8000) == 0 && (word & 0x7f00) != 0) {
+            position_ += 2;
+            return (word & 0x7f) | (word & 0x7f00) >> 1;
+        }
         // The number ends with the first byte whose high bit is clear. If that byte is 0, the loop below refuses it.
         const int bits = std::countr_zero(~word & high_bits) + 1;
         if (bits <= 64 && (word >> (bits - 8) & 0xff) != 0) {
@@ -256,6 +252,10 @@ void byte_reader::fail_at(std::size_t offset, const std::string& expected) {
 
 void byte_reader::refuse_bits(std::size_t offset, std::size_t bits, std::int64_t found) {
     fail_at(offset, fmt::format("a number of {} bits, found {}", bits, found));
+}
+
+void byte_reader::refuse_float(std::size_t offset) {
+    fail_at(offset, "the canonical form of a floating-point number");
 }
 
 void byte_reader::refuse_version(std::uint8_t found) {

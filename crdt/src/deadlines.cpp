@@ -15,6 +15,50 @@ namespace {
     return entry.kind != deadline_kind::spare;
 }
 
+// The rules, for both forms of the entries.
+
+template <class Entries>
+[[nodiscard]] std::uint64_t latest_among(const Entries& all) noexcept {
+    std::uint64_t latest = 0;
+    bool has_deadline = false;
+    for (const auto& each : all) {
+        if (each.value.kind != deadline_kind::spare) {
+            latest = std::max(latest, each.value.time);
+            has_deadline = true;
+        }
+    }
+    if (has_deadline) [[likely]] {
+        return latest;
+    }
+    for (const auto& each : all) {
+        latest = std::max(latest, each.value.time);
+    }
+    return all.empty() ? no_expiry : latest;
+}
+
+template <class Entries, class Delta>
+void renew_among(Entries& all, const replica_id& here, std::uint64_t time, Delta& delta) {
+    // The dots above the clock's floor are not in a batch yet.
+    const dot_clock* const clock = dot_clock::of(here);
+    const auto is_earlier = [&](const dot& by, const deadline_entry& entry) {
+        return entry.kind == deadline_kind::renewal || by.replica != here || by.counter <= clock->floor;
+    };
+    const auto is_deadline = [](const dot& by, const deadline_entry& entry) {
+        return is_no_spare(by, entry);
+    };
+    const bool is_initial = clock != nullptr && !all.any_of(is_earlier) && all.any_of(is_deadline);
+    all.replace_if(here, delta, is_deadline,
+                   {is_initial ? deadline_kind::initial : deadline_kind::renewal, time});
+}
+
+template <class Entries, class Delta>
+void leave_spare_among(Entries& all, const replica_id& here, std::uint64_t latest, Delta& delta) {
+    const auto is_own_spare = [&](const dot& by, const deadline_entry& entry) {
+        return entry.kind == deadline_kind::spare && by.replica == here;
+    };
+    all.replace_if(here, delta, is_own_spare, {deadline_kind::spare, latest});
+}
+
 } // namespace
 
 deadline_entry deadline_entry::read(byte_reader& in) {
@@ -24,12 +68,7 @@ deadline_entry deadline_entry::read(byte_reader& in) {
 }
 
 std::uint64_t deadlines::latest_of_many() const noexcept {
-    // Any deadline outranks all spares.
-    std::pair<bool, std::uint64_t> latest(false, empty() ? no_expiry : 0);
-    for (const auto& each : entries_.store().values()) {
-        latest = std::max(latest, {each.value.kind != deadline_kind::spare, each.value.time});
-    }
-    return latest.second;
+    return latest_among(entries_.store().values());
 }
 
 bool deadlines::has_only_spares() const noexcept {
@@ -63,21 +102,19 @@ void deadlines::start(const replica_id& here, deadlines& delta) {
 }
 
 void deadlines::renew(const replica_id& here, std::uint64_t time, deadlines& delta) {
-    // The dots above the clock's floor are not in a batch yet.
-    const dot_clock* const clock = dot_clock::of(here);
-    const auto is_earlier = [&](const dot& by, const deadline_entry& entry) {
-        return entry.kind == deadline_kind::renewal || by.replica != here || by.counter <= clock->floor;
-    };
-    const bool is_initial = clock != nullptr && !has_only_spares() && !entries_.any_of(is_earlier);
-    entries_.replace_if(here, delta.entries_, is_no_spare,
-                        {is_initial ? deadline_kind::initial : deadline_kind::renewal, time});
+    renew_among(entries_, here, time, delta.entries_);
+}
+
+[[gnu::flatten]] void deadlines::renew(const replica_id& here, std::uint64_t time, plain_deadlines& delta) {
+    renew_among(entries_, here, time, delta.all);
 }
 
 void deadlines::leave_spare(const replica_id& here, deadlines& delta) {
-    const auto is_own_spare = [&](const dot& by, const deadline_entry& entry) {
-        return entry.kind == deadline_kind::spare && by.replica == here;
-    };
-    entries_.replace_if(here, delta.entries_, is_own_spare, {deadline_kind::spare, latest()});
+    leave_spare_among(entries_, here, latest(), delta.entries_);
+}
+
+[[gnu::flatten]] void deadlines::leave_spare(const replica_id& here, plain_deadlines& delta) {
+    leave_spare_among(entries_, here, latest(), delta.all);
 }
 
 void deadlines::clear(const replica_id& here, deadlines& delta) {
@@ -138,6 +175,10 @@ void deadlines::join_written(const deadlines& theirs) {
     entries_.join(theirs.entries_);
 }
 
+[[gnu::flatten]] void deadlines::join(const plain_deadlines& theirs) {
+    static_cast<void>(entries_.join_register(theirs.all));
+}
+
 deadlines deadlines::delta_and_merge(const deadlines& theirs) {
     return with(entries_.delta_and_merge(theirs.entries_));
 }
@@ -184,6 +225,48 @@ deadlines deadlines::read(byte_reader& in) {
     deadlines made;
     assign_in_place(made.entries_, [&] { return dotted_values<deadline_entry>::read(in); });
     return made;
+}
+
+// --- The plain form.
+
+std::uint64_t plain_deadlines::latest() const noexcept {
+    return latest_among(all.entries());
+}
+
+bool plain_deadlines::has_only_spares() const noexcept {
+    return !all.any_of(is_no_spare);
+}
+
+bool plain_deadlines::has_renewal() const noexcept {
+    return all.any_of(
+        [](const dot&, const deadline_entry& entry) { return entry.kind == deadline_kind::renewal; });
+}
+
+void plain_deadlines::renew(const replica_id& here, std::uint64_t time, plain_deadlines& delta) {
+    renew_among(all, here, time, delta.all);
+}
+
+void plain_deadlines::leave_spare(const replica_id& here, plain_deadlines& delta) {
+    leave_spare_among(all, here, latest(), delta.all);
+}
+
+bool plain_deadlines::has_garbage() const noexcept {
+    return all.has_garbage();
+}
+
+void plain_deadlines::join(const plain_deadlines& theirs) {
+    all.join(theirs.all);
+}
+
+void plain_deadlines::write(byte_writer& out) const {
+    if (is_bottom()) {
+        return deadlines::write_bottom(out);
+    }
+    all.write(out, [](byte_writer& to, const deadline_entry& entry) { entry.write(to); });
+}
+
+[[gnu::flatten]] bool plain_deadlines::read(byte_reader& in) {
+    return all.read(in, [](byte_reader& from) { return deadline_entry::read(from); });
 }
 
 } // namespace phoenix::crdt::detail

@@ -291,12 +291,12 @@ bool resettable_counter_store::editor::try_add(std::int64_t amount) {
     const compact_dot in_delta = edit_.in_delta(minted);
     edit_.supersede(replaced);
     edit_.mine.removed.push_back(replaced);
-    mine_.inner_.replace(*old, minted, next);
+    mine_.inner_.replace(*old, minted, counter_entry(next));
     edit_.mine.added.push_back(minted);
     if (const entry* const sent = delta_.find_share(in_delta.slot());
         sent != nullptr && sent->under.counter() == replaced.counter()) {
         edit_.delta.removed.push_back(sent->under);
-        delta_.inner_.replace(*sent, in_delta, next);
+        delta_.inner_.replace(*sent, in_delta, counter_entry(next));
     } else {
         delta_.inner_.insert(in_delta, next);
     }

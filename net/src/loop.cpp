@@ -35,6 +35,11 @@ loop_options validated(loop_options options) {
     return options;
 }
 
+/// False for the timer of next_turn(), and for others that allow hardly any sleep.
+[[nodiscard]] bool is_far_off(monotonic_time deadline, monotonic_time now) noexcept {
+    return deadline > later(now, background_budget::usual);
+}
+
 } // namespace
 
 loop::loop(loop_options options) : loop(nullptr, std::move(options)) {}
@@ -266,6 +271,9 @@ void loop::wait() {
         record_turn();
     }
     ++statistics_.turns;
+    if (background_.stopped_ > 0 && !background_.was_idle_ && !has_work) [[unlikely]] {
+        background_.was_idle_ = is_far_off(deadline, driver_->now());
+    }
     if (has_work || options_.busy_poll == nanoseconds(0) || !poll_busily(deadline)) {
         if (has_work || !prepare_to_sleep()) {
             deadline = monotonic_time::min();
@@ -394,6 +402,9 @@ void loop::poll() noexcept {
     if (next_turn_polls_ || !ready_.empty() || !prepare_to_sleep()) {
         driver_->wake();
         return;
+    }
+    if (background_.stopped_ > 0 && !background_.was_idle_) [[unlikely]] {
+        background_.was_idle_ = is_far_off(timers_.next_deadline(), driver_->now());
     }
     host_is_idle_ = true;
     driver_->arm(timers_.next_deadline());

@@ -1,22 +1,25 @@
-"""`scripts/bench report`: measures the parts of selection.py, and writes the results into the documents.
+"""`scripts/bench report`: measures the parts of library.py and selection.py, and writes the results into the documents.
 
-The saved results have the value of each round: {"about": {...}, "parts": {part: {row: {"unit": ..., "values": {contestant:
-[...]}}}}}. In a page, the text between `<!-- measured: NAME -->` and `<!-- end -->` is replaced."""
+The parts form two groups, each of which comes from one run of the same programs. The saved results have the value of each
+round: {"about": {group: {...}}, "parts": {part: {row: {"unit": ..., "values": {contestant: [...]}}}}}. In a page, the text
+between `<!-- measured: NAME -->` and `<!-- end -->` is replaced."""
 
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 import sys
 import time
 from pathlib import Path
 from statistics import median
 
-from benchmarks import etcd, raft
+from benchmarks import etcd, library, raft, selection
+from benchmarks.library import OURS
 from benchmarks.programs import ProgramFailed, progress
 from benchmarks.report import machine
 from benchmarks.resp import PEER, output_of
-from benchmarks.selection import MEMORY_COURSE, OURS, PARTS, PROGRAMS, Setup
+from benchmarks.selection import MEMORY_COURSE, Setup
 from benchmarks.valkey import Redis, Valkey
 from peers.processes import ROOT, Failed
 from peers.resp import ReplyError
@@ -25,14 +28,17 @@ PAGES = ("README.md", "docs/reference/performance.md")
 RESULTS = "docs/reference/performance.json"
 IMAGES = "docs/images"
 BLOCK = re.compile(r"(<!-- measured: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
+GROUPS = {"library": library.PARTS, "servers": selection.PARTS}
+PARTS = {**library.PARTS, **selection.PARTS}
 # The rows of the README, each with the part and the row that it repeats.
-SUMMARY = {"replication delay, median at 10,000 writes/s": ("delay", "10,000 writes/s: p50"),
-           "embedded write in a burst, CPU time": ("embedded", "bursts of 100 writes, 500/s: CPU time"),
-           "replicated SET, pipelined, CPU time": ("requests", "SET: CPU time"),
-           "SET on a million keys, CPU time": ("steady", "CPU time for a SET"),
-           "memory for a key, under load": ("steady", "memory for a key, under load"),
-           "durable SETs, 64 clients": ("durable", "64 clients: rate"),
-           "Raft writes, 256 in flight": ("raft", "256 in flight: rate")}
+SUMMARY = {"write in a burst, CPU time": ("embedded", "100,000 keys, bursts of 100: CPU time"),
+           "lone write, CPU time": ("embedded", "100,000 keys, lone writes: CPU time"),
+           "lone write until visible, median": ("delay", "100,000 keys, lone writes: p50"),
+           "lone write until visible, p99": ("delay", "100,000 keys, lone writes: p99"),
+           "memory for a key": ("embedded", "100,000 keys: memory for a key"),
+           "longest pause, snapshot of 200,000 keys": ("pauses", "snapshot: longest pause"),
+           "Raft writes, 256 in flight": ("raft", "256 in flight: rate"),
+           "gateway: pipelined SET, CPU time": ("requests", "SET: CPU time")}
 
 
 def rounded(value):
@@ -67,7 +73,18 @@ def markdown(head, rows):
     return "".join(f"| {' | '.join(cells)} |\n" for cells in (head, ["---"] + ["---:"] * (len(head) - 1), *rows))
 
 
-def table(rows):
+def grid(rows):
+    """Returns a table without rivals, from labels of the form "line: column"."""
+    lines = {}
+    for label, row in rows.items():
+        line, column = label.split(": ")
+        lines.setdefault(line, {})[column] = amount(row, OURS)
+    return markdown(["", *next(iter(lines.values()))], [[line, *cells.values()] for line, cells in lines.items()])
+
+
+def table(part, rows):
+    if part == "pauses":
+        return grid(rows)
     rows = {label: row for label, row in rows.items() if label != MEMORY_COURSE}
     rivals = rivals_of(next(iter(rows.values())))
     return markdown(["", OURS, *(cell for rival in rivals for cell in (rival, "ratio"))],
@@ -83,9 +100,10 @@ def summary(parts):
 
 
 def write_documents(results, root):
-    blocks = {part: table(rows) for part, rows in results["parts"].items()}
+    blocks = {part: table(part, rows) for part, rows in results["parts"].items()}
     blocks["summary"] = summary(results["parts"])
-    blocks["about"] = "".join(f"- {name}: {text}\n" for name, text in results["about"].items())
+    for group, about in results["about"].items():
+        blocks[group] = "".join(f"- {name}: {text}\n" for name, text in about.items())
     for page in PAGES:
         (root / page).write_text(BLOCK.sub(lambda found: f"{found[1]}\n{blocks[found[2]]}\n{found[3]}", (ROOT / page).read_text()))
     # Debian's Matplotlib belongs to the system's interpreter, which need not be this one.
@@ -106,52 +124,72 @@ def describe_build(folder):
     return ", ".join(words)
 
 
-def describe(setup):
-    peer = setup.folder / PEER
-    return {"Machine": machine(),
-            "Program": f"{output_of([peer, '--version']).splitlines()[0]}, SHA-256 {hashlib.sha256(peer.read_bytes()).hexdigest()[:12]}…",
-            "Build": describe_build(setup.folder),
-            "Rivals": ", ".join([*(rival.name for rival in setup.rivals.values()), etcd.name_and_version()]),
-            "Rounds": str(setup.rounds)}
+def digest(*programs):
+    return f"SHA-256 {hashlib.sha256(b''.join(program.read_bytes() for program in programs)).hexdigest()[:12]}…"
+
+
+def prepare(group, given, find_programs):
+    """Returns the setup of a group, and its description for the page."""
+    rounds, scale = (2, 0.05) if given.quick else (given.repeat, 1)
+    if group == "library":
+        if not shutil.which("valgrind"):
+            sys.exit("scripts/bench report needs Valgrind: run scripts/install-dependencies bench")
+        setup = Setup(find_programs(library.PROGRAMS), {}, rounds, scale)
+        program = f"the benchmarks of tests/bench, {digest(*(setup.folder / program for program in library.PROGRAMS))}"
+        rivals = [f"Cyclone DDS {output_of(['pkg-config', '--modversion', 'CycloneDDS']).strip()}"]
+    else:
+        raft.tools()
+        setup = Setup(find_programs(selection.PROGRAMS), {"Valkey": Valkey(given.valkey), "Redis": Redis(given.redis)}, rounds, scale)
+        program = f"{output_of([setup.folder / PEER, '--version']).splitlines()[0]}, {digest(setup.folder / PEER)}"
+        rivals = [*(rival.name for rival in setup.rivals.values()), etcd.name_and_version()]
+    return setup, {"Machine": machine(), "Program": program, "Build": describe_build(setup.folder), "Rivals": ", ".join(rivals),
+                   "Rounds": str(rounds)}
 
 
 def save(results, file):
     file.write_text(re.sub(r"\[[^][]*\]", lambda found: " ".join(found[0].split()), json.dumps(results, indent=1, ensure_ascii=False)) + "\n")
 
 
-def measure(given, find_programs, file):
+def measure_part(part, setup):
+    """Prints the table of a part, and returns its rows; None if it has failed."""
+    rows, begun = {}, time.monotonic()
+    try:
+        for label, unit, name, value in PARTS[part](setup):
+            progress(f"{part}: {label}")
+            rows.setdefault(label, {"unit": unit, "values": {}})["values"].setdefault(name, []).append(float(f"{value:.4g}"))
+    except (ProgramFailed, Failed, ReplyError, OSError, EOFError, subprocess.SubprocessError) as failure:
+        print(f"FAILED: {part}: {failure}", file=sys.stderr)
+        return None
+    progress("")
+    print(f"{part}, in {time.monotonic() - begun:.0f} s\n\n{table(part, rows)}", flush=True)
+    return rows
+
+
+def measure(given, find_programs, results, file):
     """Saves the results after each part, so that a failure loses only its own part."""
-    raft.tools()
-    setup = Setup(find_programs(PROGRAMS), {"Valkey": Valkey(given.valkey), "Redis": Redis(given.redis)},
-                  2 if given.quick else given.repeat, 0.05 if given.quick else 1)
-    about = describe(setup)
-    results = json.loads(file.read_text()) if given.only and file.exists() else {"about": about, "parts": {}}
-    if results["about"] != about:
-        sys.exit(f"--only: expected the machine and the programs of the saved run, {results['about']}, found {about}")
-    for part in [given.only] if given.only else PARTS:
-        rows, begun = {}, time.monotonic()
-        results["parts"].pop(part, None)
-        try:
-            for label, unit, name, value in PARTS[part](setup):
-                progress(f"{part}: {label}")
-                rows.setdefault(label, {"unit": unit, "values": {}})["values"].setdefault(name, []).append(float(f"{value:.4g}"))
-            results["parts"][part] = rows
-            progress("")
-            print(f"{part}, in {time.monotonic() - begun:.0f} s\n\n{table(rows)}", flush=True)
-        except (ProgramFailed, Failed, ReplyError, OSError, EOFError, subprocess.SubprocessError) as failure:
-            print(f"FAILED: {part}: {failure}", file=sys.stderr)
-        save(results, file)
+    groups = {group: prepare(group, given, find_programs) for group, parts in GROUPS.items() if given.only in (None, group, *parts)}
+    for group, (setup, about) in groups.items():
+        if given.only in PARTS and results["about"].get(group) != about:
+            print("The documents stay unchanged, since the saved run had another machine, other programs or other rounds.\n")
+            sys.exit(0 if measure_part(given.only, setup) else 1)
+        parts = [given.only] if given.only in PARTS else GROUPS[group]
+        results["about"][group] = about
+        results["parts"] = {part: rows for part, rows in results["parts"].items() if part not in parts}
+        for part in parts:
+            if rows := measure_part(part, setup):
+                results["parts"][part] = rows
+            save(results, file)
 
 
 def report(given, find_programs):
-    if given.only and given.only not in PARTS:
-        sys.exit(f"--only: expected one of {', '.join(PARTS)}, found '{given.only}'")
+    if given.only not in (None, *GROUPS, *PARTS):
+        sys.exit(f"--only: expected one of {', '.join([*GROUPS, *PARTS])}, found '{given.only}'")
     root = ROOT / "build" / "report" if given.quick else ROOT
     for folder in (Path(RESULTS).parent, IMAGES):
         (root / folder).mkdir(parents=True, exist_ok=True)
+    results = json.loads((root / RESULTS if (root / RESULTS).exists() else ROOT / RESULTS).read_text())
     if not given.redraw:
-        measure(given, find_programs, root / RESULTS)
-    results = json.loads((root / RESULTS).read_text())
+        measure(given, find_programs, results, root / RESULTS)
     if missing := [part for part in PARTS if part not in results["parts"]]:
         sys.exit(f"the documents are unchanged, since these parts have no results: {', '.join(missing)}. Repeat each with --only PART")
     write_documents(results, root)

@@ -66,7 +66,7 @@ def raft(figure, parts):
 
 def main(results, folder):
     parts = json.loads(Path(results).read_text())["parts"]
-    for draw, inches in ((delay, 2.1), (requests, 2.4), (memory, 2.0), (raft, 1.7)):
+    for draw, inches in ((delay, 2.4), (requests, 2.4), (memory, 2.0), (raft, 1.7)):
         figure = Figure(figsize=(7.5, inches), layout="constrained")
         draw(figure, parts)
         figure.axes[-1].legend(loc="upper left", bbox_to_anchor=(1, 1))

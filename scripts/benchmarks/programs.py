@@ -16,6 +16,12 @@ def progress(text):
         print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
 
 
+def rotated(contestants, number):
+    """Returns the items of a dictionary in the order for the round `number`."""
+    items = list(contestants.items())
+    return items[number % len(items):] + items[:number % len(items)]
+
+
 def find_programs(build_dir, programs):
     """Returns the folder of a build's benchmarks. Exits if one of the programs is missing."""
     build_dir = Path(build_dir).resolve()
@@ -24,7 +30,8 @@ def find_programs(build_dir, programs):
         path = (folder / program).resolve()
         if not path.is_file():
             sys.exit(f"--build-dir {build_dir}: expected a build folder of Phoenix with benchmarks, but there is no {path}\n"
-                     f"To build them: cmake --build {build_dir} --target phoenix_benchmarks")
+                     f"To build them: cmake --build {build_dir} --target phoenix_benchmarks\n"
+                     "A rival is built only if CMake has found its library: see scripts/install-dependencies bench")
     return folder
 
 
@@ -35,8 +42,12 @@ class Programs:
         self.cpus = sorted(os.sched_getaffinity(0))[:2]
 
     def lines(self, program, *options):
-        """Runs a program to its end, and returns the measurements that it prints, one per line."""
-        command = [str(self.folder / program), "--cpu", str(self.cpus[0]), *options]
+        """Like output(), for a program of the build, which is pinned to the first CPU."""
+        return self.output(self.folder / program, "--cpu", self.cpus[0], *options)
+
+    def output(self, *words):
+        """Runs a command to its end, and returns the measurements that it prints, one per line."""
+        command = [str(word) for word in words]
         output, _ = self.wait(self.start(command), command)
         return [json.loads(line) for line in output.splitlines()]
 

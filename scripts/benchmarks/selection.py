@@ -1,4 +1,4 @@
-"""The scenes of `scripts/bench report`.
+"""The parts of `scripts/bench report` that measure `phoenix-peer` beside other servers.
 
 Each part is a generator that yields (row, unit, contestant, value) in each round. A rival has the name of its program,
 without the version."""
@@ -11,14 +11,13 @@ from pathlib import Path
 
 from benchmarks import durable, memory, placed, raft, resp
 from benchmarks.etcd import Etcd
-from benchmarks.programs import ProgramFailed, Programs
+from benchmarks.library import OURS
+from benchmarks.programs import ProgramFailed, rotated
 from benchmarks.resp import cpu_us
 from peers.processes import Cluster
 from peers.resp import encode
 
-OURS = "Phoenix"
-EMBEDDED = "phoenix_bench_embedded"
-PROGRAMS = (EMBEDDED, resp.PEER, resp.LOADER)
+PROGRAMS = (resp.PEER, resp.LOADER)
 REPAIR_INTERVAL = 30 # seconds; the default of repair_options::interval
 MEMORY_COURSE = "memory in each second" # a row for a plot, which no table shows
 
@@ -26,7 +25,7 @@ MEMORY_COURSE = "memory in each second" # a row for a plot, which no table shows
 @dataclass
 class Setup:
     folder: Path # of the benchmarks in the build
-    rivals: dict # Valkey and Redis, by name
+    rivals: dict # Valkey and Redis, by name; empty for the parts of library.py
     rounds: int
     scale: float # multiplies durations and counts; below 1 for --quick
 
@@ -37,37 +36,8 @@ class Setup:
         return int(count * self.scale)
 
 
-def rotated(contestants, number):
-    """Returns the items of a dictionary in the order for the round `number`."""
-    items = list(contestants.items())
-    return items[number % len(items):] + items[:number % len(items)]
-
-
 def counted(number, noun):
     return f"{number} {noun}{'s' if number > 1 else ''}"
-
-
-def run_embedded(setup, measure, scenes):
-    programs = Programs(setup.folder, 60)
-    for number in range(setup.rounds):
-        for scene, options in scenes.items():
-            for name, program in rotated({OURS: "node", "bare program": "bare"}, number):
-                words = ("--program", program, "--measure", measure, "--far-cpu", programs.cpus[-1], "--seconds", 3 * setup.scale, *options)
-                yield scene, name, programs.lines(EMBEDDED, *map(str, words))[0]
-
-
-def delay(setup):
-    scenes = {"1,000 writes/s": ("--rate", 1000), "10,000 writes/s": ("--rate", 10_000),
-              "1,000 writes/s, busy polling": ("--rate", 1000, "--busy-poll", 10_000)}
-    for scene, name, found in run_embedded(setup, "delay", scenes):
-        for percentile in ("p50", "p99"):
-            yield f"{scene}: {percentile}", "µs", name, found[f"{percentile}_us"]
-
-
-def embedded(setup):
-    scenes = {"lone writes, 1,000/s": ("--rate", 1000), "bursts of 100 writes, 500/s": ("--rate", 500, "--burst", 100)}
-    for scene, name, found in run_embedded(setup, "cpu", scenes):
-        yield f"{scene}: CPU time", "µs", name, found["cpu_us"]
 
 
 def start_pairs(setup, cluster):
@@ -198,5 +168,4 @@ def raft_writes(setup):
                     yield f"{scene}: p99", "ms", name, puts.latencies_us[len(entries) * 99 // 100] / 1000
 
 
-PARTS = {"delay": delay, "embedded": embedded, "requests": requests, "steady": steady, "placed": placed_keys,
-         "durable": durable_writes, "raft": raft_writes}
+PARTS = {"requests": requests, "steady": steady, "placed": placed_keys, "durable": durable_writes, "raft": raft_writes}

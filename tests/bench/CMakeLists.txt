@@ -22,7 +22,21 @@ endif()
 phoenix_bench_program(phoenix_bench_micro "phoenix_bench_micro.cpp;malloc_counter.c" phoenix::net)
 phoenix_bench_program(phoenix_bench_net phoenix_bench_net.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_steps phoenix_bench_steps.cpp phoenix::net)
-phoenix_bench_program(phoenix_bench_embedded phoenix_bench_embedded.cpp phoenix::replication Boost::headers)
+phoenix_bench_program(phoenix_bench_embedded phoenix_bench_embedded.cpp phoenix::replication)
+phoenix_bench_program(phoenix_bench_pauses phoenix_bench_pauses.cpp phoenix::replication)
+phoenix_bench_program(phoenix_bench_operations phoenix_bench_operations.cpp phoenix::replication phoenix::net_sim)
+
+# Cyclone DDS is optional. `scripts/install-dependencies bench` installs it.
+find_library(PHOENIX_CYCLONE_LIBRARY ddsc)
+find_program(PHOENIX_CYCLONE_IDLC idlc)
+mark_as_advanced(PHOENIX_CYCLONE_LIBRARY PHOENIX_CYCLONE_IDLC)
+if(PHOENIX_CYCLONE_LIBRARY AND PHOENIX_CYCLONE_IDLC)
+  add_custom_command(OUTPUT rival_cyclone.c rival_cyclone.h DEPENDS rival_cyclone.idl
+    COMMAND ${PHOENIX_CYCLONE_IDLC} ${CMAKE_CURRENT_SOURCE_DIR}/rival_cyclone.idl)
+  phoenix_bench_program(rival_cyclone "rival_cyclone.cpp;${CMAKE_CURRENT_BINARY_DIR}/rival_cyclone.c" ${PHOENIX_CYCLONE_LIBRARY})
+  target_compile_features(rival_cyclone PRIVATE cxx_std_20)
+  target_include_directories(rival_cyclone SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+endif()
 
 # `scripts/bench report` runs phoenix-peer and phoenix-bench.
 if(TARGET phoenix-peer)

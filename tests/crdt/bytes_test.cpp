@@ -4,6 +4,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cmath>
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -80,6 +82,50 @@ BOOST_AUTO_TEST_CASE(containers_have_canonical_bytes) {
     BOOST_TEST((encode(prices{{"b", 2}, {"a", 1}}) == bytes_of({1, 2, 1, 'a', 1, 1, 'b', 2})));
     BOOST_TEST((encode(std::array<std::uint8_t, 2>{5, 6}) == bytes_of({1, 5, 6})));
     BOOST_TEST((encode(std::monostate()) == bytes_of({1})));
+}
+
+BOOST_AUTO_TEST_CASE(the_numbers_of_a_list_have_their_full_size) {
+    BOOST_TEST((encode(std::vector<std::int16_t>{-2, 300}) == bytes_of({1, 2, 254, 255, 44, 1})));
+    BOOST_TEST((encode(std::array<float, 1>{1}) == bytes_of({1, 0, 0, 128, 63})));
+    BOOST_TEST(comes_back(std::vector<std::uint64_t>{0, UINT64_MAX}));
+    BOOST_TEST(comes_back(std::vector<bool>{true, false}));
+    BOOST_TEST(says(refusal_of<std::vector<std::int16_t>>({1, 2, 254, 255, 44}), "no more elements"));
+}
+
+BOOST_AUTO_TEST_CASE(a_list_of_enumerations_has_the_bytes_of_their_underlying_type) {
+    enum class level : std::int16_t { low = 1, high = 300 };
+    enum class answer : bool { no, yes };
+    BOOST_TEST((encode(std::vector{level::low, level::high}) == encode(std::vector<std::int16_t>{1, 300})));
+    BOOST_TEST((encode(std::array{level::high}) == encode(std::array<std::int16_t, 1>{300})));
+    BOOST_TEST(comes_back(std::vector{level::low, level::high}));
+    BOOST_TEST((encode(std::vector{answer::yes}) == encode(std::vector{true})));
+}
+
+using real_types = std::tuple<float, double>;
+
+BOOST_AUTO_TEST_CASE_TEMPLATE(a_list_of_floats_is_canonical_at_each_position, Real, real_types) {
+    using limits = std::numeric_limits<Real>;
+    for (const Real odd : {-Real(0), -limits::quiet_NaN(), limits::signaling_NaN(), -limits::infinity()}) {
+        for (std::size_t size = 1; size < 10; ++size) {
+            for (std::size_t at = 0; at < size; ++at) {
+                std::vector<Real> list(size, -limits::denorm_min());
+                list[at] = odd;
+                byte_writer one_by_one;
+                one_by_one.write_byte(bytes_version);
+                one_by_one.write_varint(size);
+                byte_writer copied = one_by_one;
+                std::ranges::for_each(list, [&](Real each) { write_value(one_by_one, each); });
+                copied.write_raw(std::as_bytes(std::span(list)));
+                const std::vector<std::byte> expected = one_by_one.take();
+                BOOST_TEST_REQUIRE((encode(list) == expected));
+                BOOST_TEST_REQUIRE(detail::same_bytes(decode<std::vector<Real>>(expected), list));
+                if (odd != -limits::infinity()) {
+                    BOOST_REQUIRE_THROW(static_cast<void>(decode<std::vector<Real>>(copied.bytes())),
+                                        decode_error);
+                }
+            }
+        }
+    }
 }
 
 BOOST_AUTO_TEST_CASE(unsorted_repeated_and_truncated_elements_are_refused) {

@@ -4,6 +4,8 @@
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
 
+#include <algorithm>
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -40,11 +42,25 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
         return nodes.blame("the second node with the same id has not opened");
     }
     for_up_to(2'000);
+    const crdt::replica_id process = nodes.peer(lost)->self();
+    const auto delivered = [&] {
+        std::uint64_t most = 0;
+        for (std::size_t index = 0; index < nodes.size(); ++index) {
+            if (const replication::node* const other = nodes.peer(index); index != lost && other != nullptr) {
+                most = std::max(most, other->status().has.at(process));
+            }
+        }
+        return most;
+    };
+    // Its successor may fence the process before any other link works. A closing can end it until one does.
+    const auto is_heard = [&, before = delivered()] {
+        return delivered() >= std::min(before + 1, nodes.peer(lost)->status().has.at(process));
+    };
     nodes.rejoin(lost);
     const auto is_refused = [&] {
         return nodes.peer(lost)->admin().loading_obstacle().find("closing") != std::string::npos;
     };
-    if (!all.run_until([&] { return nodes.peer(lost)->admin().is_fenced() || is_refused(); },
+    if (!all.run_until([&] { return (nodes.peer(lost)->admin().is_fenced() && is_heard()) || is_refused(); },
                        returning_max)) {
         return nodes.blame("the node that was isolated is neither fenced nor refused");
     }

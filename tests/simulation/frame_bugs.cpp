@@ -65,7 +65,7 @@ struct frame_lie {
         return field.ends_with(".last_dot") || field.ends_with(".has_states") ||
                field.find(".restored") != std::string::npos ||
                is_in({"transfer_begin.dots", "transfer_begin.mark_", "transfer_begin.is_complete",
-                      "closing_report.state"});
+                      "closing_report.state", "closing_report.has_more"});
     }
 
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.

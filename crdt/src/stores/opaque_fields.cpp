@@ -57,25 +57,29 @@ void opaque_fields::write(byte_writer& out) const {
     }
 }
 
-std::vector<encoded_field> read_fields(byte_reader& in) {
+bool field_reader::next() {
     constexpr std::uint64_t position_max = 0xffff;
-    std::vector<encoded_field> fields;
-    for (std::size_t left = in.read_count(3, "fields"); left > 0; --left) {
-        const std::size_t at = in.position();
-        const std::uint64_t position = in.read_varint(position_max, "a field's position");
-        const std::size_t states = in.read_count(1, "states");
-        if (states == 0 || (!fields.empty() && position <= fields.back().position)) {
+    const bool begins_field = states_left_ == 0;
+    if (begins_field) {
+        if (fields_left_ == 0) {
+            return false;
+        }
+        --fields_left_;
+        const std::size_t at = in_.position();
+        const std::uint64_t position = in_.read_varint(position_max, "a field's position");
+        states_left_ = in_.read_count(1, "states");
+        if (states_left_ == 0 || (!std::exchange(is_first_, false) && position <= position_)) {
             byte_reader::fail_at(at, "fields in ascending order, each with at least one state");
         }
-        for (std::size_t index = 0; index < states; ++index) {
-            const byte_reader state = in.read_frame();
-            if (index > 0 && unread_text(state) <= unread_text(fields.back().state)) {
-                state.fail("the states of a field in ascending order, each once");
-            }
-            fields.push_back({position, state});
-        }
+        position_ = position;
     }
-    return fields;
+    --states_left_;
+    state_ = in_.read_frame();
+    const std::string_view previous = std::exchange(text_, unread_text(state_));
+    if (!begins_field && text_ <= previous) {
+        state_.fail("the states of a field in ascending order, each once");
+    }
+    return true;
 }
 
 std::string_view unread_text(byte_reader in) {

@@ -98,9 +98,7 @@ class Float:
     parse = float
 
     def read(self, reader):
-        data = reader.take(8)
-        reader.require(self.name == "float64" or data[4:] == bytes(4), "four zero bytes")
-        return struct.unpack(self.layout, data)[0]
+        return struct.unpack(self.layout, reader.take(struct.calcsize(self.layout)))[0]
 
     def encode(self, number):
         if math.isnan(number):
@@ -179,7 +177,7 @@ class Table:
 NAMED = {each.name: each for each in [
     *(Integer(f"int{bits}", range(-2**(bits - 1), 2**(bits - 1))) for bits in (8, 16, 32, 64)),
     *(Integer(f"uint{bits}", range(2**bits)) for bits in (8, 16, 32, 64)),
-    Float("float32", "<f4x"), Float("float64", "<d"), Bool(), String(is_text=True)]}
+    Float("float32", "<f"), Float("float64", "<d"), Bool(), String(is_text=True)]}
 PLAIN = NAMED | {int: NAMED["int64"], float: NAMED["float64"], bool: Bool(), str: NAMED["string"],
                  bytes: String(is_text=False)}
 

@@ -1,4 +1,5 @@
 #include <phoenix/config.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/agents/field.hpp>
 
@@ -78,14 +79,16 @@ bool computed_cache::admit(detail::computed_entry& entry, std::size_t size) {
 }
 
 void computed_cache::free_expired(net::timer& fired) noexcept {
-    constexpr std::size_t entries_per_turn = 1024;
+    constexpr std::size_t steps_per_entry = 2;
     auto& cache = static_cast<computed_cache&>(fired);
     const net::monotonic_time now = cache.loop_.now();
-    for (std::size_t freed = 0; !cache.by_age_.empty(); ++freed) {
+    net::background_slice slice(cache.loop_.background());
+    for (bool has_time = true; !cache.by_age_.empty(); has_time = !slice.spend(steps_per_entry)) {
         detail::computed_entry& oldest = *cache.by_age_.front();
-        if (oldest.expiry_ > now || freed == entries_per_turn) {
+        if (oldest.expiry_ > now || !has_time) {
+            const net::nanoseconds rest = has_time ? std::chrono::milliseconds(1) : net::nanoseconds(1);
             // This does not allocate, since the timer has just left the queue.
-            cache.loop_.arm(cache, std::max(oldest.expiry_, net::later(now, std::chrono::milliseconds(1))));
+            cache.loop_.arm(cache, std::max(oldest.expiry_, net::later(now, rest)));
             return;
         }
         oldest.clear();

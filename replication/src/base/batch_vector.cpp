@@ -46,7 +46,7 @@ batch_vector::operator crdt::version_vector() const {
 
 std::size_t batch_vector::position_of(const crdt::replica_id& origin) const noexcept {
     // Most vectors have a few entries, and most searches are for one of them.
-    if (constexpr std::size_t few = 4; size() <= few) {
+    if (size() <= few) {
         for (std::size_t index = 0; index < size(); ++index) {
             if (entries_[index].replica == origin) {
                 return index;
@@ -64,11 +64,19 @@ std::uint64_t batch_vector::number_at(std::size_t index, const crdt::replica_id&
     return next == origin ? number : is_summary(number) ? retired : 0;
 }
 
-[[gnu::flatten]] std::uint64_t batch_vector::at(const crdt::replica_id& origin) const noexcept {
+[[gnu::flatten]] std::uint64_t batch_vector::search(const crdt::replica_id& origin) const noexcept {
     return number_at(position_of(origin), origin);
 }
 
 void batch_vector::advance(const crdt::replica_id& origin, std::uint64_t number) {
+    if (size() <= few && number < summary_min) {
+        for (entry& each : entries_) {
+            if (each.replica == origin) {
+                each.counter = std::max(each.counter, number);
+                return;
+            }
+        }
+    }
     const std::size_t index = position_of(origin);
     const std::uint64_t before = number_at(index, origin);
     if (number <= before || number == retired || before == retired) {

@@ -47,7 +47,17 @@ public:
     operator crdt::version_vector() const;
 
     /// Returns 0 for an unknown origin.
-    [[nodiscard]] std::uint64_t at(const crdt::replica_id& origin) const noexcept;
+    [[nodiscard]] std::uint64_t at(const crdt::replica_id& origin) const noexcept {
+        // Each batch causes some twenty lookups, most of them in vectors with a few entries.
+        if (size() <= few) {
+            for (const entry& each : entries_) {
+                if (each.replica == origin) {
+                    return each.counter;
+                }
+            }
+        }
+        return empty() ? 0 : search(origin);
+    }
 
     /// True if a summary covers `origin`.
     [[nodiscard]] bool is_retired(const crdt::replica_id& origin) const noexcept {
@@ -83,6 +93,10 @@ public:
     [[nodiscard]] bool operator==(const batch_vector& other) const noexcept;
 
 private:
+    /// The size up to which a linear search is faster.
+    static constexpr std::size_t few = 4;
+
+    [[nodiscard]] std::uint64_t search(const crdt::replica_id& origin) const noexcept;
     /// Returns the index of the first entry that is not before `origin`.
     [[nodiscard]] std::size_t position_of(const crdt::replica_id& origin) const noexcept;
     /// Returns at(origin), given position_of(origin).

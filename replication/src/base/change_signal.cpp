@@ -36,9 +36,7 @@ net::task<bool> change_signal::until(condition holds, net::monotonic_time deadli
     }
 }
 
-void change_signal::notify() noexcept {
-    changed_.set();
-    changed_.reset();
+void change_signal::check_conditions() noexcept {
     for (const waiter* const each : waiters_) {
         try {
             if (each->holds()) {

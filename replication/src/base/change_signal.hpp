@@ -28,13 +28,26 @@ public:
     /// rely on it until its next suspension. A task that was cancelled in that gap gets errc::canceled.
     [[nodiscard]] net::task<bool> until(condition holds, net::monotonic_time deadline = net::no_deadline);
 
-    void notify() noexcept;
+    void notify() noexcept {
+        notify_unconditional();
+        if (!waiters_.empty()) {
+            check_conditions();
+        }
+    }
+
+    /// Wakes only the callers of wait_until().
+    void notify_unconditional() noexcept {
+        changed_.set();
+        changed_.reset();
+    }
 
 private:
     struct waiter {
         const condition& holds;
         net::event& woken;
     };
+
+    void check_conditions() noexcept;
 
     net::event changed_;
     std::vector<const waiter*> waiters_;

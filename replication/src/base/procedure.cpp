@@ -1,6 +1,7 @@
 #include "base/procedure.hpp"
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 
 namespace phoenix::replication {
 
@@ -37,6 +38,7 @@ void procedure::restart() noexcept {
 net::task<> procedure::until_runnable() {
     co_await host_.ticked.until(host_.may_run);
     resumed_ = host_.loop.backend().now();
+    slice_.begin();
 }
 
 net::task<> procedure::until(condition holds, net::monotonic_time deadline) {
@@ -55,7 +57,7 @@ net::task<> procedure::sleep_until(net::monotonic_time time) {
 
 bool procedure::spend(std::size_t steps) {
     request_tick();
-    return budget_.spend(steps) || worked() >= turn_max;
+    return slice_.spend(steps);
 }
 
 net::task<> procedure::yield(condition holds) {

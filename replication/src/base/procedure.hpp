@@ -17,10 +17,10 @@
 // and until the next suspension. Not thread-safe.
 #pragma once
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
-#include <phoenix/net/turn_budget.hpp>
 
 #include "base/change_signal.hpp"
 
@@ -36,10 +36,6 @@ class procedure {
 public:
     using condition = change_signal::condition;
 
-    /// A turn of the event loop has room for this many steps, or for this time. A step is a visit of a small object.
-    static constexpr std::size_t steps_per_turn = 2048;
-    static constexpr net::nanoseconds turn_max = std::chrono::milliseconds(1);
-
     struct host {
         net::loop& loop;
         /// Notified at the end of each tick.
@@ -52,7 +48,7 @@ public:
     };
 
     /// `owner` must outlive the procedure.
-    explicit procedure(const host& owner) noexcept : host_(owner), budget_(owner.loop, steps_per_turn) {}
+    explicit procedure(const host& owner) noexcept : host_(owner), slice_(owner.loop.background()) {}
 
     /// Runs `body`, and runs it anew after each restart(). If it throws, reports that, and runs it anew after a second.
     /// Ends only by cancellation.
@@ -67,8 +63,8 @@ public:
     [[nodiscard]] net::task<> until(condition holds, net::monotonic_time deadline = net::no_deadline);
     [[nodiscard]] net::task<> sleep_until(net::monotonic_time time);
 
-    /// Counts work that was done. Returns true if the body must yield(). Also requests a tick, since writes that
-    /// readers cannot see request none by themselves.
+    /// Counts steps of background work (net::background_slice). Returns true if the body must yield(). Also requests a
+    /// tick, since writes that readers cannot see request none by themselves.
     [[nodiscard]] bool spend(std::size_t steps = 1);
 
     /// Lets the loop serve its sockets, and then waits until the condition holds, if there is one.
@@ -89,7 +85,7 @@ private:
     /// Its only child is the present run.
     std::optional<net::scope> current_;
     net::event is_run_due_;
-    net::turn_budget budget_;
+    net::background_slice slice_;
     net::monotonic_time resumed_{};
 };
 

@@ -1,5 +1,6 @@
 #include <phoenix/replication/keyspace.hpp>
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -27,7 +28,6 @@ namespace {
 
 /// Returns the number of replicas that must acknowledge a request. It is 0 if the node that carries it out is enough.
 [[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const keyspace_options& space) {
-    const std::string expected = "using keyspace '" + space.name + "': expected a level ";
     if (wanted.is_met_by(true, 0, space.factor) && !wanted.is_met_by(false, space.factor, space.factor)) {
         return wanted.is_durable() ? 1 : 0;
     }
@@ -36,8 +36,10 @@ namespace {
             return copies;
         }
     }
-    throw_error(errc::invalid_options,
-                fmt::format("{}that {} nodes can meet (keyspace_options::factor)", expected, space.factor));
+    throw_error(
+        errc::invalid_options,
+        fmt::format("using keyspace '{}': expected a level that {} nodes can meet (keyspace_options::factor)",
+                    space.name, space.factor));
 }
 
 result<acknowledgements> result_in(const codec::keyspace_reply& reply, node_id self) {
@@ -80,10 +82,30 @@ void extend_token(causal_token& token, std::uint64_t part, const causal_token& s
     token.set_part(part, issued);
 }
 
-/// Completes a request, and has it carried out.
+[[nodiscard]] std::size_t key_bytes_max(const detail::keyspace_machine& space) noexcept {
+    return space.shared().node.shard.delta.frames.key_bytes_max;
+}
+
+/// Returns the server of the key's shard if it can be called directly. Returns null, without any effect, if the request
+/// needs run_request().
+[[nodiscard]] detail::request_server* find_direct_server(detail::keyspace_machine& space, operation_kind kind,
+                                                         std::string_view key, consistency_level wanted,
+                                                         net::nanoseconds timeout,
+                                                         const raw_options& extras) {
+    // The token for the reply needs a closed batch, and a request without time is not attempted.
+    if (!wanted.is_local() || extras.token != nullptr || extras.preferred != 0 || extras.shard ||
+        timeout <= net::nanoseconds(0) || key.size() > key_bytes_max(space)) {
+        return nullptr;
+    }
+    detail::request_server& server = space.requests(detail::shards_of(space.options(), key, false).first);
+    return server.admits_directly(kind) ? &server : nullptr;
+}
+
+/// Completes a request, and has it carried out. See request_client::call() for `made`.
 [[nodiscard]] net::task<result<operation_reply>>
 run_request(detail::keyspace_machine& space, detail::request_client& client, codec::keyspace_request request,
-            consistency_level wanted, net::nanoseconds timeout, raw_options extras) {
+            consistency_level wanted, net::nanoseconds timeout, raw_options extras,
+            detail::direct_write* made = nullptr) {
     if (request.is_read() && wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -96,16 +118,14 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     request.copies = copies_for(wanted, space.options());
     request.is_durable = wanted.is_durable();
     // The encoder would refuse this, but a request that this node serves is not encoded.
-    if (const std::size_t limit = space.shared().node.shard.delta.frames.key_bytes_max;
-        request.key.size() > limit) {
+    if (const std::size_t limit = key_bytes_max(space); request.key.size() > limit) {
         ++(request.is_read() ? space.counters().reads_failed : space.counters().writes_rejected);
         co_return result<>::rejected(
             errc::invalid_request,
             fmt::format("expected a key of at most {} bytes, found {}", limit, request.key.size()));
     }
     if (extras.lifetime) {
-        request.lifetime_us = static_cast<std::uint64_t>(
-            std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::keyspace_request::lifetime_us_max));
+        request.lifetime_us = static_cast<std::uint64_t>(detail::clamp_lifetime(*extras.lifetime).count());
         request.keeps_deadline = extras.keeps_deadline;
     }
     causal_token sent;
@@ -118,7 +138,7 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
                                          "the token exceeds causal_token::text_bytes_max");
         }
     }
-    codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred);
+    codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred, made);
     result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key) {
@@ -227,12 +247,29 @@ net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, oper
                                                           std::string key, keyspace::bytes argument,
                                                           consistency_level wanted, net::nanoseconds timeout,
                                                           raw_options extras) {
+    std::optional<detail::direct_write> made;
+    if (detail::request_server* const server =
+            kind != operation_kind::query ? find_direct_server(space_, kind, key, wanted, timeout, extras)
+                                          : nullptr) {
+        made.emplace(server->write_directly(id, key, argument, extras));
+        if (std::optional<acknowledgements> found = server->acknowledge(*made)) {
+            ++space_.counters().writes_applied;
+            if (client_.count_own_call()) {
+                co_await net::next_turn();
+            }
+            co_return result<operation_reply>::ok(
+                {*std::move(found), std::move(std::get<operation_effect>(*made).value)});
+        }
+    }
+    // A direct write that has failed or must wait continues here as the first attempt, so that it does not run twice.
+    detail::direct_write* const first = made ? &*made : nullptr;
     const codec::keyspace_action action = kind == operation_kind::update   ? codec::keyspace_action::operate
                                           : kind == operation_kind::shrink ? codec::keyspace_action::shrink
                                                                            : codec::keyspace_action::query;
     codec::keyspace_request request{
         .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
-    return run_request(space_, client_, std::move(request), wanted, timeout, extras);
+    auto rest = run_request(space_, client_, std::move(request), wanted, timeout, extras, first);
+    co_return co_await std::move(rest);
 }
 
 net::task<result<acknowledgements>>
@@ -278,6 +315,28 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
 
 // --- Reads.
 
+keyspace::direct_read keyspace::read_directly(const object_type& type, std::string_view key,
+                                              const call_options& options, const detail::value_copier& copy) {
+    // Until an upgrade is finalized, a read returns what the previous version can express, as on other nodes.
+    if (shared_.common_version(type) != type.id()) {
+        return direct_read::declined;
+    }
+    detail::request_server* const server =
+        find_direct_server(space_, operation_kind::query, key, detail::level_or_local(options),
+                           options.timeout, {.token = options.token});
+    if (server == nullptr) {
+        return direct_read::declined;
+    }
+    try {
+        server->read_directly(type, key, copy);
+    } catch (const std::exception&) {
+        // A read has no effect, so the general path can repeat it, and turn a failure into a result.
+        return direct_read::declined;
+    }
+    ++space_.counters().reads_answered;
+    return client_.count_own_call() ? direct_read::must_yield : direct_read::done;
+}
+
 net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& type, std::string key,
                                                           consistency_level wanted, net::nanoseconds timeout,
                                                           raw_options extras) {
@@ -310,8 +369,7 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
                                                    std::optional<std::string> after, std::size_t limit,
                                                    consistency_level wanted, net::nanoseconds timeout,
                                                    raw_options extras) {
-    constexpr std::size_t keys_per_turn = 4096;
-    net::turn_budget budget(*shared_.node.loop, keys_per_turn);
+    net::background_slice slice(shared_.node.loop->background());
     detail::page_merger merger(shards_to_list(space_.options(), prefix, limit, extras), after, limit);
     codec::keyspace_request request{.action = codec::keyspace_action::list, .key = std::move(prefix)};
     for (auto asked = merger.take_questions(); !asked.empty(); asked = merger.take_questions()) {
@@ -337,15 +395,18 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
             }
             for (std::string& key : part.first) {
                 merger.add(std::move(key));
-                if (budget.spend(1)) {
+                if (slice.spend()) {
                     co_await net::next_turn();
                 }
             }
         }
     }
     key_page page;
-    while (!merger.move_keys(page, keys_per_turn)) {
-        co_await net::next_turn();
+    constexpr std::size_t keys_at_once = 128;
+    while (!merger.move_keys(page, keys_at_once)) {
+        if (slice.spend(keys_at_once)) {
+            co_await net::next_turn();
+        }
     }
     co_return result<key_page>::ok(std::move(page));
 }
@@ -423,24 +484,19 @@ bool raw_keyspace::has_opened_everywhere() const {
 
 shard_companion* raw_keyspace::visit(std::uint32_t shard, operation_kind kind, const causal_token& seen,
                                      std::uint64_t& incarnation) {
-    const detail::shard_replica& replica = space_.shard(shard);
-    if (!shared_.is_running || !replica.serves() || replica.has_disk_trouble()) {
+    detail::shard_copy* const copy = space_.requests(shard).ready_copy(kind);
+    if (copy == nullptr) {
         return nullptr;
     }
-    detail::shard& data = replica.copy()->data();
-    const bool is_write = kind != operation_kind::query;
-    if ((is_write && data.is_throttled()) ||
-        (kind == operation_kind::update && !data.objects().admits_growth())) {
-        return nullptr;
-    }
+    detail::shard& data = copy->data();
     // A copy loses nothing within one incarnation, so only the first call needs to look at the token.
     if (incarnation != data.self().incarnation &&
         (incarnation != 0 || !data.tokens().has_reached(seen.part(token_part(shard))))) {
         return nullptr;
     }
     incarnation = data.self().incarnation;
-    ++(is_write ? space_.counters().writes_applied : space_.counters().reads_answered);
-    return replica.copy()->companion();
+    ++(kind != operation_kind::query ? space_.counters().writes_applied : space_.counters().reads_answered);
+    return copy->companion();
 }
 
 void raw_keyspace::end_visit(std::uint32_t shard, causal_token& seen, std::uint64_t incarnation) {

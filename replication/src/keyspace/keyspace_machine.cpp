@@ -39,8 +39,13 @@ void keyspace_state::log(std::uint32_t shard, protocol_output::log_record record
 }
 
 keyspace_machine::keyspace_machine(service_state& shared, const keyspace_options& options)
-    : space_{shared, options, keyspace_id(options.name), [this](std::uint32_t shard) {
+    : space_{shared, options, keyspace_id(options.name),
+             [this](std::uint32_t shard) {
                  wake(shard);
+                 space_.shared.request_tick();
+             },
+             [this](std::uint32_t shard) {
+                 wake_for_batches(shard);
                  space_.shared.request_tick();
              }} {
     for (std::uint32_t number = 0; number < options.shards; ++number) {
@@ -242,7 +247,7 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
                     fmt::format("expected a shard below {}, found {}", slots_.size(), part.address.shard));
     }
     const auto shard = static_cast<std::uint32_t>(part.address.shard);
-    wake(shard);
+    wake_for_batches(shard);
     slots_[shard].shard.receive(now, link, part);
 }
 
@@ -253,11 +258,6 @@ void keyspace_machine::accept(net::monotonic_time now, const rpc_call& call,
     }
     request_server& server = slots_[request.shard].requests;
     server.accept(now, call, std::move(request));
-}
-
-net::task<codec::keyspace_reply> keyspace_machine::call(const codec::keyspace_request& request,
-                                                        net::monotonic_time deadline) {
-    return slots_.at(request.shard).requests.call(request, deadline);
 }
 
 void keyspace_machine::abandon_own_requests() noexcept {
@@ -290,6 +290,11 @@ void keyspace_machine::detach() noexcept {
 // --- Ticks.
 
 void keyspace_machine::wake(std::uint32_t shard) {
+    slots_[shard].needs_tick = true;
+    wake_for_batches(shard);
+}
+
+void keyspace_machine::wake_for_batches(std::uint32_t shard) {
     if (!slots_[shard].is_woken) {
         woken_.push_back(shard);
         slots_[shard].is_woken = true;
@@ -301,10 +306,13 @@ void keyspace_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
     if (due == scheduled) {
         return;
     }
-    if (due != net::no_deadline) {
+    if (auto timer = timers_.extract({scheduled, shard}); due != net::no_deadline && timer) {
+        timer.value().first = due;
+        timers_.insert(std::move(timer));
+    } else if (due != net::no_deadline) {
         timers_.emplace(due, shard);
     }
-    timers_.erase({std::exchange(scheduled, due), shard});
+    scheduled = due;
 }
 
 void keyspace_machine::take_census() {
@@ -350,7 +358,11 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
-        wake(each->second);
+        if (slots_[each->second].tick_due <= now) {
+            wake(each->second);
+        } else {
+            wake_for_batches(each->second);
+        }
     }
     constexpr std::size_t listing_steps_per_tick = 4096;
     space_.listing_steps = listing_steps_per_tick;
@@ -380,8 +392,14 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
     slot& due = slots_[shard];
     due.is_woken = false;
     try {
-        const net::monotonic_time requests_due = due.requests.serve(now);
-        schedule(shard, std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_)));
+        if (std::exchange(due.needs_tick, false) || !due.requests.empty() || due.shard.needs_tick()) {
+            const net::monotonic_time requests_due = due.requests.serve(now);
+            due.tick_due = std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_));
+            schedule(shard, due.tick_due);
+        } else {
+            due.tick_due = std::min(due.tick_due, due.shard.copy()->exchange_batches());
+            schedule(shard, std::min(due.tick_due, due.shard.copy()->data().delta().batch_due()));
+        }
         const bool was_throttled = std::exchange(due.is_throttled, due.shard.is_throttled());
         if (due.is_throttled && !was_throttled) {
             ++space_.shared.throttled_shards;
@@ -390,7 +408,8 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
             wake(shard); // for the replies that have waited
         }
     } catch (const std::exception& e) {
-        schedule(shard, net::later(now, std::chrono::seconds(1)));
+        due.tick_due = net::later(now, std::chrono::seconds(1));
+        schedule(shard, due.tick_due);
         space_.shared.out.log(net::log_level::error, "shard_failed",
                               fmt::format("shard {} of '{}' failed, and is tried again within a second: {}",
                                           shard, options().name, e.what()),

@@ -42,9 +42,9 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::channel_frames& part);
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
-    /// See request_server::call(). `request` must outlive the task.
-    [[nodiscard]] net::task<codec::keyspace_reply> call(const codec::keyspace_request& request,
-                                                        net::monotonic_time deadline);
+    /// Returns the server for this node's own requests to a shard.
+    [[nodiscard]] request_server& requests(std::uint32_t shard) { return slots_.at(shard).requests; }
+
     /// Must be called when no further tick will come.
     void abandon_own_requests() noexcept;
 
@@ -92,13 +92,18 @@ private:
 
         shard_replica shard;
         request_server requests;
+        /// The time of the shard's timer, which is before `tick_due` if only a paced batch waits for it.
         net::monotonic_time due = net::no_deadline;
+        net::monotonic_time tick_due = net::no_deadline;
         bool is_woken = false;
+        /// False if only changes and batches have woken the shard.
+        bool needs_tick = false;
         bool is_throttled = false;
     };
 
     /// Makes the next tick include a shard.
     void wake(std::uint32_t shard);
+    void wake_for_batches(std::uint32_t shard);
     /// Sets the shard's timer.
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;

@@ -27,18 +27,6 @@ namespace {
                                                 shared.self.node, what));
 }
 
-[[nodiscard]] operation_effect run_operation(const service_state& shared, std::uint64_t id,
-                                             const operation_call& input) {
-    if (id == barrier_operation) {
-        return {};
-    }
-    const auto found = shared.operations.find(id);
-    if (found == shared.operations.end()) {
-        throw_undefined(shared, "the operation");
-    }
-    return found->second(input);
-}
-
 [[nodiscard]] operation_effect apply_deadline(const service_state& shared, const object_type& type,
                                               const operation_call& input) {
     const std::uint64_t time =
@@ -80,6 +68,28 @@ std::optional<codec::keyspace_reply> check_routing(const keyspace_options& space
         .error = "the key is in another shard: expected equal keyspace_options on all members"};
 }
 
+operation_effect run_operation(const service_state& shared, std::uint64_t id, const operation_call& input) {
+    if (id == barrier_operation) {
+        return {};
+    }
+    const auto found = shared.operations.find(id);
+    if (found == shared.operations.end()) {
+        throw_undefined(shared, "the operation");
+    }
+    return found->second(input);
+}
+
+std::chrono::microseconds clamp_lifetime(std::chrono::microseconds lifetime) noexcept {
+    return std::chrono::microseconds(
+        std::clamp<std::int64_t>(lifetime.count(), 0, codec::keyspace_request::lifetime_us_max));
+}
+
+const stored_object* find_current(const object_store& objects, const object_type& type,
+                                  std::string_view key) {
+    const stored_object* const found = objects.find_object(type, key);
+    return found != nullptr && objects.wall_time() < found->deadline() ? found : nullptr;
+}
+
 operation_effect carry_out(const service_state& shared, object_store& objects, change_feed& changes,
                            shard_companion* companion, const codec::keyspace_request& request) {
     using action = codec::keyspace_action;
@@ -96,6 +106,13 @@ operation_effect carry_out(const service_state& shared, object_store& objects, c
     if (request.action == action::expire) {
         return apply_deadline(shared, type, input);
     }
+    crdt::byte_writer out;
+    if (request.action == action::read) {
+        if (const stored_object* const current = find_current(objects, type, request.key)) {
+            object_store::write_state(*current, request.target, out);
+        }
+        return {.value = out.take()};
+    }
     const stored_object* const found = objects.find_object(type, request.key);
     const std::uint64_t deadline = found != nullptr ? found->deadline() : 0;
     const bool is_current = objects.wall_time() < deadline;
@@ -105,11 +122,8 @@ operation_effect carry_out(const service_state& shared, object_store& objects, c
         objects.remove(found->index());
         return {.has_own_delta = true};
     }
-    crdt::byte_writer out;
-    if (request.action == action::read && found != nullptr && is_current) {
-        object_store::write_state(*found, request.target, out);
-    } else if (request.action == action::deadline && has_content && is_current &&
-               deadline != replication::detail::no_expiry) {
+    if (request.action == action::deadline && has_content && is_current &&
+        deadline != replication::detail::no_expiry) {
         crdt::encode(out, deadline);
     }
     return {.value = out.take()};

@@ -3,6 +3,7 @@
 
 #include "keyspace/service_state.hpp"
 
+#include <chrono>
 #include <exception>
 #include <optional>
 #include <string>
@@ -19,6 +20,17 @@ inline constexpr std::uint64_t barrier_operation = 1;
 /// Returns a refusal unless the request's key belongs to its shard.
 [[nodiscard]] std::optional<codec::keyspace_reply> check_routing(const keyspace_options& space,
                                                                  const codec::keyspace_request& request);
+
+/// Returns the nearest lifetime that a request can have.
+[[nodiscard]] std::chrono::microseconds clamp_lifetime(std::chrono::microseconds lifetime) noexcept;
+
+/// Returns null if the object is absent or has expired.
+[[nodiscard]] const stored_object* find_current(const object_store& objects, const object_type& type,
+                                                std::string_view key);
+
+/// Calls the operation with this id, and passes on its exceptions. Throws errc::unknown_type if there is none.
+[[nodiscard]] operation_effect run_operation(const service_state& shared, std::uint64_t id,
+                                             const operation_call& input);
 
 /// Carries out a write or a read of one key. Passes on the exceptions of the store and of the operation.
 [[nodiscard]] operation_effect carry_out(const service_state& shared, object_store& objects,

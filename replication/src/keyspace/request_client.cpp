@@ -34,12 +34,10 @@ constexpr std::size_t own_calls_per_turn = 256;
 
 net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
                                                       codec::keyspace_request& request,
-                                                      net::nanoseconds timeout, node_id preferred) {
+                                                      net::nanoseconds timeout, node_id preferred,
+                                                      direct_write* made) {
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
-    if (!own_calls_) {
-        own_calls_.emplace(owner, own_calls_per_turn);
-    }
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
     const std::uint32_t shard = request.shard;
     request.keyspace = space.id();
@@ -47,16 +45,19 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
     net::nanoseconds patience = is_read ? read_retry_interval : timeout;
     net::nanoseconds pause = retry_pause_min;
     std::optional<codec::keyspace_reply> last;
-    for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
-        if (const std::optional<link_id> link = choose(space, shard, attempts, preferred)) {
+    for (std::size_t attempts = 0; made != nullptr || owner.now() < deadline;
+         pause = std::min(2 * pause, retry_pause_max)) {
+        if (const std::optional<link_id> link =
+                made != nullptr ? own_link : choose(space, shard, attempts, preferred)) {
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
             space.counters().forwarded += *link != own_link ? 1 : 0;
             request.transfer = next_number();
             codec::keyspace_reply reply;
             if (*link == own_link) {
-                reply = co_await space.call(request, until);
-                // A caller that is never suspended would keep the loop from everything else.
-                if (own_calls_->spend(1)) {
+                request_server& server = space.requests(shard);
+                reply = co_await server.call(request, until, made);
+                made = nullptr;
+                if (count_own_call()) {
                     co_await net::next_turn();
                 }
             } else if (request.argument.size() >
@@ -100,6 +101,13 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
         last = own_reply(reply_status::elsewhere, space.describe_unserved(shard));
     }
     co_return *std::move(last);
+}
+
+bool request_client::count_own_call() {
+    if (!own_calls_) {
+        own_calls_.emplace(*shared_.node.loop, own_calls_per_turn);
+    }
+    return own_calls_->spend(1);
 }
 
 std::optional<link_id> request_client::choose(const keyspace_machine& space, std::uint32_t shard,

@@ -20,10 +20,16 @@ public:
     explicit request_client(service_state& shared) noexcept : shared_(shared) {}
 
     /// Returns the last reply. Without one, the status is `failed` if the request was sent, and `elsewhere` if it was
-    /// not. Sets the keyspace of `request`, which must outlive the task.
+    /// not. Sets the keyspace of `request`, which must outlive the task. `made` is null, or stands for the first
+    /// attempt: see request_server::call().
     [[nodiscard]] net::task<codec::keyspace_reply> call(keyspace_machine& space,
                                                         codec::keyspace_request& request,
-                                                        net::nanoseconds timeout, node_id preferred);
+                                                        net::nanoseconds timeout, node_id preferred,
+                                                        direct_write* made);
+
+    /// Counts a request that this node has served itself. Returns true if the caller must await the next turn, since a
+    /// caller that is never suspended would keep the loop from everything else.
+    [[nodiscard]] bool count_own_call();
 
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
     [[nodiscard]] std::optional<link_id> choose(const keyspace_machine& space, std::uint32_t shard,

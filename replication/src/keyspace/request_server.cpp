@@ -31,12 +31,34 @@ constexpr std::size_t page_bytes_max = 384UL * 1024;
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
 
-[[nodiscard]] operation_effect carry_out_timed(service_state& shared, shard_copy& copy,
-                                               const codec::keyspace_request& request) {
+/// Returns the result of `work()`, and charges its time to the turn.
+template <class Work>
+auto timed(service_state& shared, const Work& work) {
     net::driver& clock = shared.node.loop->backend();
     const scope_exit count_time([&, began = clock.now()] { shared.operating.spend(clock.now() - began); });
+    return work();
+}
+
+[[nodiscard]] operation_effect carry_out_timed(service_state& shared, shard_copy& copy,
+                                               const codec::keyspace_request& request) {
     replication::detail::shard& data = copy.data();
-    return carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
+    return timed(shared, [&] {
+        return carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
+    });
+}
+
+/// Decides whether a write that has just been carried out must wait for the disk.
+[[nodiscard]] operation_effect with_disk_wait(replication::detail::shard& data, operation_effect effect) {
+    effect.awaits_disk = data.has_disk() &&
+                         (effect.awaits_disk || data.objects().has_strict_changes() || data.is_disk_behind());
+    return effect;
+}
+
+/// Returns the reply to a request that has thrown.
+[[nodiscard]] codec::keyspace_reply reply_to(const std::exception& thrown, bool has_changed_store) {
+    return !has_changed_store || dynamic_cast<const refused_edit*>(&thrown) != nullptr
+               ? refusal_of(thrown)
+               : failure_reply(reply_status::failed, {}, thrown.what());
 }
 
 } // namespace
@@ -59,7 +81,10 @@ void request_server::accept(net::monotonic_time now, const rpc_call& call, codec
 }
 
 net::task<codec::keyspace_reply> request_server::call(const codec::keyspace_request& request,
-                                                      net::monotonic_time deadline) {
+                                                      net::monotonic_time deadline, direct_write* made) {
+    if (auto* const failure = std::get_if<codec::keyspace_reply>(made)) {
+        co_return std::move(*failure);
+    }
     if (auto refusal = check_routing(space_.options, request)) {
         co_return *std::move(refusal);
     }
@@ -71,7 +96,11 @@ net::task<codec::keyspace_reply> request_server::call(const codec::keyspace_requ
             requests_.erase(added);
         }
     });
-    if (auto reply = try_at_once(here.now(), *added)) {
+    if (made != nullptr) {
+        added->has_begun = true;
+        added->source = shard_.copy()->data().self();
+        adopt(*added, std::get<operation_effect>(std::move(*made)));
+    } else if (auto reply = try_at_once(here.now(), *added)) {
         co_return *std::move(reply);
     }
     space_.wake(request.shard);
@@ -84,6 +113,54 @@ net::task<codec::keyspace_reply> request_server::call(const codec::keyspace_requ
     co_return failure_reply(reply_status::failed, {},
                             caller.is_queued ? "this node has not finished the request in time"
                                              : "this node has stopped before it finished the request");
+}
+
+shard_copy* request_server::ready_copy(operation_kind kind) const {
+    if (!shared_.is_running || !shard_.serves() || shard_.has_disk_trouble() ||
+        (kind != operation_kind::query && shard_.is_throttled()) ||
+        (kind == operation_kind::update && !shard_.copy()->data().objects().admits_growth())) {
+        return nullptr;
+    }
+    return shard_.copy();
+}
+
+bool request_server::admits_directly(operation_kind kind) {
+    return !has_postponed_ && ready_copy(kind) != nullptr &&
+           shared_.operating.admit(ticket_, shared_.node.loop->statistics().turns);
+}
+
+void request_server::read_directly(const object_type& type, std::string_view key, const value_copier& copy) {
+    timed(shared_, [&] {
+        if (const stored_object* const found = find_current(shard_.copy()->data().objects(), type, key)) {
+            copy(*found);
+        }
+    });
+}
+
+direct_write request_server::write_directly(std::uint64_t operation, std::string_view key,
+                                            std::span<const std::byte> argument, const raw_options& extras) {
+    replication::detail::shard& data = shard_.copy()->data();
+    operation_call input{data.objects(), data.subscribers().changes(), key, argument,
+                         std::nullopt,   shard_.copy()->companion()};
+    if (extras.lifetime) {
+        input.lifetime = clamp_lifetime(*extras.lifetime);
+        input.keeps_deadline = extras.keeps_deadline;
+    }
+    const std::uint64_t before = input.objects.changes();
+    try {
+        return with_disk_wait(data, timed(shared_, [&] { return run_operation(shared_, operation, input); }));
+    } catch (const std::exception& e) {
+        return reply_to(e, input.objects.changes() != before);
+    }
+}
+
+std::optional<acknowledgements> request_server::acknowledge(const direct_write& made) const {
+    const operation_effect* const effect = std::get_if<operation_effect>(&made);
+    if (effect == nullptr || effect->awaits_disk || shard_.is_throttled()) {
+        return std::nullopt;
+    }
+    shard_quorum::tally found = shard_.count_write({&shared_.self.node, 1}, 0);
+    return acknowledgements{std::move(found.nodes), std::move(found.missing)};
 }
 
 void request_server::abandon_own() noexcept {
@@ -209,21 +286,20 @@ std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time n
             open.listing = key_listing(requested_type(shared_, request.target), request.key, std::move(after),
                                        std::clamp<std::uint64_t>(limit, 1, page_keys_max), page_bytes_max);
         } else if (!request.is_read()) {
-            operation_effect effect = carry_out_timed(shared_, *shard_.copy(), request);
-            open.has_own_delta = effect.has_own_delta;
-            open.value = std::move(effect.value);
-            open.awaits_disk = data.has_disk() &&
-                               (effect.awaits_disk || objects.has_strict_changes() || data.is_disk_behind());
-            // The level may take long, and the argument may be large.
-            open.request.argument = std::vector<std::byte>();
+            adopt(open, with_disk_wait(data, carry_out_timed(shared_, *shard_.copy(), request)));
         }
         return std::nullopt;
-    } catch (const refused_edit& e) {
-        return refusal_of(e);
     } catch (const std::exception& e) {
-        return objects.changes() == before ? refusal_of(e)
-                                           : failure_reply(reply_status::failed, {}, e.what());
+        return reply_to(e, objects.changes() != before);
     }
+}
+
+void request_server::adopt(open_request& open, operation_effect effect) {
+    open.has_own_delta = effect.has_own_delta;
+    open.value = std::move(effect.value);
+    open.awaits_disk = effect.awaits_disk;
+    // The level may take long, and the argument may be large.
+    open.request.argument = std::vector<std::byte>();
 }
 
 std::optional<codec::keyspace_reply> request_server::finish(net::monotonic_time now, open_request& open,

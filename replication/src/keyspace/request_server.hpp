@@ -13,6 +13,9 @@
 
 namespace phoenix::replication::detail {
 
+/// The effect of a write that request_server::write_directly() has carried out, or the reply if it has thrown.
+using direct_write = std::variant<operation_effect, codec::keyspace_reply>;
+
 class request_server {
 public:
     request_server(keyspace_state& space, shard_replica& shard) noexcept : space_(space), shard_(shard) {}
@@ -21,8 +24,28 @@ public:
     void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
     /// Carries out a request of this node, and suspends only if the request has to wait. `request` must outlive the task.
+    /// `made` is null, or the result of write_directly() for this request, with no suspension in between.
     [[nodiscard]] net::task<codec::keyspace_reply> call(const codec::keyspace_request& request,
-                                                        net::monotonic_time deadline);
+                                                        net::monotonic_time deadline, direct_write* made);
+
+    // --- Direct calls: this node's requests at the level `local`, without a message or a place in the queue.
+
+    /// Returns this node's copy if a request would be sent to it, and would neither be refused nor be throttled there.
+    /// Otherwise returns null.
+    [[nodiscard]] shard_copy* ready_copy(operation_kind kind) const;
+
+    /// True if there is a ready_copy(), and an operation may run now without overtaking a postponed one.
+    [[nodiscard]] bool admits_directly(operation_kind kind);
+
+    /// Calls `copy` unless the object is absent or has expired. Precondition: admits_directly().
+    void read_directly(const object_type& type, std::string_view key, const value_copier& copy);
+
+    /// Carries out an operation. Precondition: admits_directly().
+    [[nodiscard]] direct_write write_directly(std::uint64_t operation, std::string_view key,
+                                              std::span<const std::byte> argument, const raw_options& extras);
+
+    /// Returns the acknowledgements of a direct write; nothing if call() must complete it.
+    [[nodiscard]] std::optional<acknowledgements> acknowledge(const direct_write& made) const;
 
     /// Ends the waits of call().
     void abandon_own() noexcept;
@@ -81,6 +104,8 @@ private:
     /// Begins a request unless it must wait for its token or a later turn, and applies it if it is a write. Returns a reply if the
     /// request has failed.
     [[nodiscard]] std::optional<codec::keyspace_reply> begin(net::monotonic_time now, open_request& open);
+    /// Makes `open` wait for what its write needs.
+    static void adopt(open_request& open, operation_effect effect);
     /// Returns the reply to a request that has begun, once it is ready. `budget` limits the steps of listings.
     [[nodiscard]] std::optional<codec::keyspace_reply> finish(net::monotonic_time now, open_request& open,
                                                               std::size_t& budget);

@@ -81,6 +81,9 @@ struct service_state {
     protocol_output out;
     /// The frames of all shards for each link, which share envelopes.
     std::map<link_id, std::vector<codec::addressed_frame>> shard_frames;
+    /// The output of one shard, and of one of its protocols. They are here only so that their memory is reused.
+    protocol_output shard_out;
+    protocol_output protocol_out;
     std::uint64_t last_offer = 0;
 };
 
@@ -132,6 +135,8 @@ struct keyspace_state {
     const std::uint64_t id;
     /// Schedules a tick of a shard at the end of this turn.
     const std::function<void(std::uint32_t)> wake;
+    /// The same if only the shard's objects have changed, which usually needs less than a tick (shard.hpp).
+    const std::function<void(std::uint32_t)> wake_for_batches;
     /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
     std::vector<node_id> candidates = {};
     /// The zone of each candidate; empty if none of them has one.

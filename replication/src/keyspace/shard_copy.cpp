@@ -39,6 +39,7 @@ net::task<> shard_copy::run(std::shared_ptr<shard_copy> self) {
 net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
     const scope_exit at_end([self] { self->data_.close(); });
     self->data_.start(children);
+    children.spawn(self->watch_changes());
     while (!self->is_dropped_) {
         // A tick may have done the work before this task resumed.
         if (self->work_.is_set()) {
@@ -46,6 +47,17 @@ net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
             self->space_.wake(self->number_);
         }
         co_await self->work_.wait();
+    }
+}
+
+net::task<> shard_copy::watch_changes() {
+    net::event& changed = placed_->own_work;
+    while (!is_dropped_) {
+        if (changed.is_set()) {
+            changed.reset();
+            space_.wake_for_batches(number_);
+        }
+        co_await changed.wait();
     }
 }
 
@@ -129,6 +141,7 @@ void shard_copy::receive(net::monotonic_time now, link_id link, const codec::cha
             return;
         }
         const channel from = found->second;
+        has_other_frames_ = has_other_frames_ || frame.kind() != codec::frame_kind::batch;
         if (data_.closer().is_refused(from.id)) [[unlikely]] {
             return;
         }
@@ -234,15 +247,24 @@ net::monotonic_time shard_copy::sweep(net::monotonic_time now) {
 
 // --- Ticks.
 
-net::monotonic_time shard_copy::tick(net::monotonic_time now) {
+template <class Produce>
+void shard_copy::send_output(Produce produce) {
     protocol_output& out = space_.shared.out;
-    protocol_output produced;
-    const net::monotonic_time sweep_due = sweep(now);
-    work_.reset();
+    protocol_output& produced = space_.shared.shard_out;
+    protocol_output& own = space_.shared.protocol_out;
+    const scope_exit clear([&] {
+        if (!produced.empty() || !own.empty()) {
+            produced.clear();
+            own.clear();
+        }
+    });
+    placed_->own_work.reset();
     try {
         data_.before_tick();
-        tick_protocols(now, produced);
-        answer_inspectors(produced);
+        produce(own, produced);
+        if (produced.empty()) {
+            return;
+        }
         for (const auto& [link, each] : channels_) {
             for (protocol_output::outgoing& sent : produced.frames) {
                 if (sent.link == each.id) {
@@ -265,10 +287,26 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     for (protocol_output::log_record& each : produced.records) {
         space_.log(number_, std::move(each));
     }
+}
+
+net::monotonic_time shard_copy::tick(net::monotonic_time now) {
+    const net::monotonic_time sweep_due = sweep(now);
+    work_.reset();
+    has_other_frames_ = false;
+    send_output([&](protocol_output& own, protocol_output& produced) {
+        for (protocol* const each : protocols_) {
+            each->tick(now, own);
+            if (!own.empty()) {
+                collect(own, produced);
+            }
+        }
+        answer_inspectors(produced);
+    });
     // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
     data_.notify(true);
     data_.advance();
-    net::monotonic_time due = std::min({sweep_due, data_.life().next(), data_.objects().pack(now)});
+    net::monotonic_time due =
+        std::min({sweep_due, data_.life().next(), data_.objects().pack(now, !data_.census().is_short())});
     for (const protocol* const each : protocols_) {
         due = std::min(due, each->next_tick());
     }
@@ -276,18 +314,21 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     return std::min(due, net::later(now, std::chrono::minutes(1)));
 }
 
-void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produced) {
-    protocol_output own;
-    for (protocol* const each : protocols_) {
-        each->tick(now, own);
-        if (own.empty()) {
-            continue;
+net::monotonic_time shard_copy::exchange_batches() {
+    send_output([this](protocol_output& own, protocol_output& produced) {
+        data_.send_batches(own);
+        if (!own.empty()) {
+            collect(own, produced);
         }
-        for (const protocol_output::outgoing& sent : own.frames) {
-            exchange_.send_withheld(sent.link, produced);
-        }
-        produced.take_from(own);
+    });
+    return data_.after_batches(true);
+}
+
+void shard_copy::collect(protocol_output& own, protocol_output& produced) {
+    for (const protocol_output::outgoing& sent : own.frames) {
+        exchange_.send_withheld(sent.link, produced);
     }
+    produced.take_from(own);
 }
 
 } // namespace phoenix::replication::detail

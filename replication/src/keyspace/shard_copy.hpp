@@ -52,6 +52,15 @@ public:
     /// Appends the shard's output to service_state::out. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
 
+    /// False if only changes and batches have arrived since the last tick, and exchange_batches() suffices for them.
+    [[nodiscard]] bool needs_tick() const noexcept {
+        // Open polls are answered in a tick.
+        return has_other_frames_ || work_.is_set() || !watches_.empty() || data_.needs_tick();
+    }
+
+    /// Does the part of tick() that cannot wait (shard.hpp). Returns the latest time for a tick.
+    [[nodiscard]] net::monotonic_time exchange_batches();
+
     // --- Admin clients (inspection.hpp).
 
     /// Takes a request, which a later tick answers.
@@ -96,7 +105,12 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
     /// Lets the companion remove expired data. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time sweep(net::monotonic_time now);
-    void tick_protocols(net::monotonic_time now, protocol_output& produced);
+    [[nodiscard]] net::task<> watch_changes();
+    /// Calls `produce(own, produced)` with the arguments for collect(), and passes the output on to the channels.
+    template <class Produce>
+    void send_output(Produce produce);
+    /// Moves the output of one protocol to `produced`, behind the rows of members that must precede it.
+    void collect(protocol_output& own, protocol_output& produced);
     void answer_inspectors(const protocol_output& produced);
 
     keyspace_state& space_;
@@ -116,6 +130,8 @@ private:
     std::map<link_id, inspector> inspectors_;
     std::uint64_t channels_opened_ = 0;
     std::uint64_t delivered_changes_ = 0;
+    /// True if a frame other than a batch has arrived since the last tick.
+    bool has_other_frames_ = false;
     bool is_dropped_ = false;
 };
 

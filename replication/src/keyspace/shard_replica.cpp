@@ -369,6 +369,16 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
 
 // --- Ticks.
 
+bool shard_replica::needs_tick() const {
+    return copy_ == nullptr || copy_->needs_tick() || !is_running_ || needs_review_ || is_review_due() ||
+           restored_;
+}
+
+bool shard_replica::is_review_due() const {
+    return !counts_here() || is_removal_due_ || quorum_->is_busy() ||
+           members_seen_ != copy_->members().changes().count();
+}
+
 net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
     if (is_replica_ && is<no_copy>()) {
         create_copy(now);
@@ -381,8 +391,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
             copy_->data().publish_capabilities();
         }
         watch_identity(now);
-        needs_review_ = needs_review_ || !counts_here() || is_removal_due_ || quorum_->is_busy() ||
-                        members_seen_ != copy_->members().changes().count();
+        needs_review_ = needs_review_ || is_review_due();
         if (needs_review_) {
             advance(now, is_in_use);
         }

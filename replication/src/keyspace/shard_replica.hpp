@@ -63,6 +63,9 @@ public:
     /// it `is_in_use`.
     [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, bool is_in_use, announcements& outgoing);
 
+    /// False if shard_copy::exchange_batches() may take the place of tick() after changes and received frames.
+    [[nodiscard]] bool needs_tick() const;
+
     // --- Status.
 
     /// Null if this node has no copy. Valid until the next tick.
@@ -221,6 +224,8 @@ private:
     /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
     void advance(net::monotonic_time now, bool is_in_use);
     void watch_identity(net::monotonic_time now);
+    /// Precondition: there is a copy.
+    [[nodiscard]] bool is_review_due() const;
     /// True if the copy is counted, and has been open before. It then has all writes that it has confirmed.
     [[nodiscard]] bool is_intact() const;
     /// True if the shard is known to have no keeper (whole_copies.hpp).

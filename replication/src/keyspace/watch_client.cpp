@@ -1,6 +1,7 @@
 #include "keyspace/watch_client.hpp"
 
 #include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -123,17 +124,14 @@ public:
     }
 
 private:
-    /// After this many changes of objects or topics, the rest waits for the next turn.
-    static constexpr std::uint64_t changes_per_turn = 1024;
+    /// The steps of background work for a change of an object or a topic.
+    static constexpr std::size_t steps_per_change = 2;
 
     [[nodiscard]] net::monotonic_time step(net::monotonic_time now) {
         agenda& list = *owner_.agenda_;
-        std::uint64_t topics = 0;
-        std::uint64_t before = objects_.changes();
-        const auto has_time = [&] {
-            return topics + objects_.changes() - before < changes_per_turn;
-        };
-        for (; !list.ended.empty() && has_time(); ++topics) {
+        net::background_slice slice(loop_.background());
+        bool has_time = true;
+        for (; !list.ended.empty() && has_time; has_time = !slice.spend(steps_per_change)) {
             agenda::entry& gone = list.ended.front();
             const auto watch = shards_.find(gone.shards.first);
             watch->second.remove(gone.topic);
@@ -144,22 +142,27 @@ private:
                 list.ended.pop_front();
             }
         }
-        while (!list.added.empty() && has_time()) {
+        while (!list.added.empty() && has_time) {
             list.active.splice(list.active.end(), list.added, list.added.begin());
-            topics += activate(list.active.back());
+            has_time = !slice.spend(steps_per_change * activate(list.active.back()));
         }
-        net::monotonic_time due = has_time() ? net::no_deadline : now;
-        topics = 0;
-        before = objects_.changes();
+        net::monotonic_time due = has_time ? net::no_deadline : now;
+        // The shards get a slice of their own, so that new topics cannot starve them.
+        slice.begin();
+        has_time = true;
         // The shards take turns, so that busy ones cannot starve the others.
         auto next = shards_.upper_bound(last_shard_);
-        for (std::size_t left = shards_.size(); left > 0 && has_time(); --left, ++next) {
+        for (std::size_t left = shards_.size(); left > 0 && has_time; --left, ++next) {
             next = next != shards_.end() ? next : shards_.begin();
             last_shard_ = next->first;
+            const std::uint64_t before = objects_.changes();
             due = std::min(due, next->second.advance(now));
+            // Idle shards must not end the pass: many of them would keep the loop busy for ever.
+            const std::uint64_t changes = objects_.changes() - before;
+            has_time = changes == 0 || !slice.spend(steps_per_change * changes);
         }
         due = std::min(due, objects_.pack(now));
-        return objects_.reclaimer().free_some() || !has_time() ? now : due;
+        return objects_.reclaimer().free_some() || !has_time ? now : due;
     }
 
     /// Returns the number of shards.
@@ -172,13 +175,14 @@ private:
             }
         };
         added->awaited = entry.shards.end - entry.shards.first;
-        if (entry.topic.is_prefix && added->on_patch && !added->is_view()) {
+        if (entry.topic.is_prefix && (added->on_patch || added->request.on_event) && !added->is_view()) {
             // An unreachable shard does not hold up the events of the others.
             ++added->awaited;
             replication::detail::follow_request request = added->request;
             request.on_loaded = count_down;
-            added->sources.push_back(
-                subscribers_.changes().follow(std::move(request), std::move(added->on_patch)));
+            added->sources.push_back(added->on_patch ? subscribers_.changes().follow(
+                                                           std::move(request), std::move(added->on_patch))
+                                                     : subscribers_.changes().report(std::move(request)));
         }
         const shard_watch::context context{owner_.space_, owner_.client_, objects_, work_};
         for (std::uint32_t shard = entry.shards.first; shard < entry.shards.end; ++shard) {
@@ -195,6 +199,9 @@ private:
                     alive->sources.push_back(subscribers_.changes().follow(alive->request, alive->on_patch));
                 }
             });
+        }
+        if (const auto alive = weak.lock(); alive->request.on_event && !alive->request.is_prefix) {
+            return alive->sources.push_back(subscribers_.changes().report(alive->request));
         }
         // These are two calls, since the first may throw or end the subscription.
         subscribers_.changes().defer([this, weak] {
@@ -269,6 +276,7 @@ object_store& watch_client::objects() {
         const shard_settings& node = space_.shared().node;
         objects_ =
             std::make_unique<object_store>(node.types, crdt::replica_id{node_id(codec::client_node), 1});
+        objects_->set_budget(node.loop->background());
         objects_->set_wall_clock([&node] { return node.clocks->at(node.loop->now()); });
     }
     return *objects_;

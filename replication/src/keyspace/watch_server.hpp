@@ -39,6 +39,8 @@ public:
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now, bool serves);
 
     /// Ends all streams without a reply. The nodes learn from the announcements that the copy is gone.
+    [[nodiscard]] bool empty() const noexcept { return watchers_.empty(); }
+
     void clear() noexcept { watchers_.clear(); }
 
 private:

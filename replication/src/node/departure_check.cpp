@@ -2,6 +2,7 @@
 
 #include <phoenix/crdt/encoded.hpp>
 #include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -239,8 +240,8 @@ net::task<> departure_check::answer(call_id call, inventory_query query) {
 
 net::task<std::uint64_t> departure_check::measure(shard_id id) {
     // The last pass of the census may be half a minute old, and would miss a burst of writes.
-    constexpr std::size_t bytes_per_turn = 1024UL * 1024;
-    net::turn_budget budget(node_.loop, bytes_per_turn);
+    constexpr std::size_t bytes_per_step = 256;
+    net::background_slice slice(node_.loop.background());
     std::uint64_t sum = 0;
     // The copy may be dropped between two turns.
     shard* copy = node_.placed.find(id);
@@ -248,7 +249,7 @@ net::task<std::uint64_t> departure_check::measure(shard_id id) {
         const stored_object* const object = copy->objects().table().find_at(index);
         const std::size_t bytes = object != nullptr ? memory_of(*object) : 0;
         sum += bytes;
-        if (budget.spend(bytes + 1) || index + 1 == copy->objects().indices()) {
+        if (slice.spend(1 + bytes / bytes_per_step) || index + 1 == copy->objects().indices()) {
             co_await net::next_turn();
             copy = node_.placed.find(id);
         }

@@ -421,7 +421,9 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
             return result<std::uint64_t>::ok(lists.current().number);
         }
         if (result<> allowed = lists.host().expect_no_ban(); !allowed) {
-            return allowed;
+            // A closing needs all members. So if one has overtaken the new list, this node is no longer a member.
+            return allowed.error == errc::stale && lists.has_handed_over() ? result<std::uint64_t>::ok(0)
+                                                                           : allowed;
         }
         if (!lists.is_leaving()) {
             const std::string_view need = lists.find_need();

@@ -238,14 +238,17 @@ net::task<result<key_page>> node::list_keys(const object_type* type, std::string
             co_return fresh;
         }
     }
-    constexpr std::size_t steps_per_turn = 4096;
+    constexpr std::size_t steps_at_once = 128;
     key_listing listing(*type, std::move(prefix), std::move(after), limit);
     std::optional<key_listing::page> found;
     while (!found) {
         // This comes first, since a caller that awaits one small page after the other must not keep the loop either.
         co_await net::next_turn();
-        std::size_t budget = steps_per_turn;
-        found = listing.advance(objects_, budget);
+        net::background_slice slice = objects_.background();
+        do {
+            std::size_t steps = steps_at_once;
+            found = listing.advance(objects_, steps);
+        } while (!found && !slice.spend(steps_at_once));
     }
     key_page page{std::move(found->first)};
     if (found->second) {

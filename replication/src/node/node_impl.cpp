@@ -125,7 +125,7 @@ namespace {
     // Added before the shard, so that a peer's time arrives before the ack that ends loading.
     add(clocks_);
     for (protocol* const each : shard_.protocols()) {
-        add(*each, tick_group::shard);
+        add(*each);
     }
     add_optional_parts(options);
     add(*rpc_.service());
@@ -167,16 +167,16 @@ void node_impl::add_optional_parts(const node_options& options) {
     add(*parts_.clients);
 }
 
-void node_impl::add(service& added, tick_group group) {
+void node_impl::add(service& added) {
     added.attach({loop_, self(), rpc_, internals_});
     for (protocol* const each : added.protocols()) {
         if (each != &added) {
-            add(*each, group);
+            add(*each);
         } else if (std::ranges::count(each->kinds(), codec::frame_kind::raft_steps) > 0) {
-            protocols_.add(*each, tick_group::raft);
+            protocols_.add(*each);
             each->set_host([this] { raft_work_.set(); });
         } else {
-            protocols_.add(*each, group);
+            protocols_.add(*each);
             each->set_host([this] { work_.set(); });
         }
     }
@@ -340,9 +340,9 @@ net::task<> node_impl::recover() {
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->tasks_ = &children;
-    children.spawn(self->tick_on(&self->work_, std::nullopt));
-    children.spawn(self->tick_on(&self->shard_work_, tick_group::shard));
-    children.spawn(self->tick_on(&self->raft_work_, tick_group::raft));
+    children.spawn(self->work_on(&self->work_, &node_impl::tick));
+    children.spawn(self->work_on(&self->shard_work_, &node_impl::exchange_batches));
+    children.spawn(self->work_on(&self->raft_work_, &node_impl::tick_raft));
     self->shard_.start(children);
     if (self->log_) {
         children.spawn(self->log_->run());
@@ -428,7 +428,7 @@ net::task<result<>> node_impl::until_durable() {
     co_return co_await log_->until_durable();
 }
 
-net::task<> node_impl::tick_on(net::event* cause, std::optional<tick_group> only) {
+net::task<> node_impl::work_on(net::event* cause, void (node_impl::*work)()) {
     for (bool is_repeated = false;;) {
         co_await cause->wait();
         // Until the loop has read all links, a tick would take peers whose frames still wait for silent.
@@ -436,12 +436,12 @@ net::task<> node_impl::tick_on(net::event* cause, std::optional<tick_group> only
             co_await net::yield();
         }
         // A tick of all protocols may have done the work since the wake-up, or may be about to do it.
-        if (only && (!cause->is_set() || work_.is_set())) {
+        if (cause != &work_ && (!cause->is_set() || work_.is_set())) {
             cause->reset();
             continue;
         }
         cause->reset();
-        tick(only);
+        (this->*work)();
         // Ticks that keep causing further ones, as the collection of packed objects does, must not share a turn.
         const bool has_more = work_.is_set() || shard_work_.is_set() || raft_work_.is_set();
         if (std::exchange(is_repeated, has_more) && is_repeated) {
@@ -450,19 +450,9 @@ net::task<> node_impl::tick_on(net::event* cause, std::optional<tick_group> only
     }
 }
 
-void node_impl::tick(std::optional<tick_group> only) {
-    const auto close = [this](session& which, const protocol_output::failed_link& failed) {
-        mesh_.close(which, failed.is_violation ? close_reason::protocol_violation : close_reason::too_slow,
-                    failed.why);
-    };
-    if (only == tick_group::raft) {
-        protocols_.tick(loop_.now(), close, only);
-        return next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
-    }
-    if (!only) {
-        shard_work_.reset();
-        raft_work_.reset();
-    }
+void node_impl::tick() {
+    shard_work_.reset();
+    raft_work_.reset();
     if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !is_banned_)) {
         mark_named_members();
         enforce_bans();
@@ -472,20 +462,43 @@ void node_impl::tick(std::optional<tick_group> only) {
         log_->tick();
     }
     shard_.before_tick();
-    if (only && work_.is_set()) {
-        // The first write of a loading node has changed its formats, whose rows must leave ahead of the batch.
-        only.reset();
-    }
-    shard_.notify(protocols_.tick(loop_.now(), close, only));
+    shard_.notify(protocols_.tick(loop_.now(), close_failed_));
     renew_if_due();
     shard_.advance();
     if (is_review_due_) [[unlikely]] {
         review_own_copy();
     }
-    const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
+    const net::monotonic_time packing_due = shard_.objects().pack(loop_.now(), !shard_.census().is_short());
     shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due,
                            mismatch_ends_ > loop_.now() ? mismatch_ends_ : net::no_deadline});
-    next_tick_.set(std::min(protocols_.next_tick(), shard_due_));
+    set_tick_timer();
+}
+
+void node_impl::exchange_batches() {
+    if (is_review_due_ || restore_.is_pending() || shard_.needs_tick()) {
+        return tick();
+    }
+    if (log_) {
+        log_->tick();
+    }
+    shard_.before_tick();
+    const bool has_sent = protocols_.send_for(codec::frame_kind::batch, loop_.now(), close_failed_,
+                                              [this](protocol_output& out) { shard_.send_batches(out); });
+    shard_due_ = std::min({shard_due_, shard_.after_batches(has_sent), shard_.delta().batch_due()});
+    if (shard_due_ < tick_due_) {
+        tick_due_ = shard_due_;
+        next_tick_.set(tick_due_);
+    }
+}
+
+void node_impl::tick_raft() {
+    protocols_.tick(loop_.now(), close_failed_, codec::frame_kind::raft_steps);
+    set_tick_timer();
+}
+
+void node_impl::set_tick_timer() {
+    tick_due_ = std::min(protocols_.next_tick(), shard_due_);
+    next_tick_.set(tick_due_);
 }
 
 net::event& node_impl::work_after(codec::frame_kind received) noexcept {

@@ -60,7 +60,7 @@ public:
     /// Wakes the tasks that wait for this node. Must be called after run(), however it has ended.
     void close() noexcept;
 
-    void add(service& added, tick_group group = tick_group::others);
+    void add(service& added);
 
     /// Registers the types of a service's own objects. Throws errc::invalid_options if the node runs.
     void add_types(const node_options& options, const std::function<void(type_registry&)>& add_to);
@@ -176,9 +176,14 @@ private:
 
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
     [[nodiscard]] net::task<> run_mesh();
-    /// Calls tick() whenever `cause` is set.
-    [[nodiscard]] net::task<> tick_on(net::event* cause, std::optional<tick_group> only);
-    void tick(std::optional<tick_group> only);
+    /// Calls `work` whenever `cause` is set.
+    [[nodiscard]] net::task<> work_on(net::event* cause, void (node_impl::*work)());
+    /// Serves all protocols.
+    void tick();
+    /// Serves local changes and received batches without the other protocols (shard.hpp).
+    void exchange_batches();
+    void tick_raft();
+    void set_tick_timer();
     /// Returns the event for the protocols that a frame of this kind concerns.
     [[nodiscard]] net::event& work_after(codec::frame_kind received) noexcept;
     void set_fenced(bool is_fenced);
@@ -349,7 +354,7 @@ private:
     type_registry types_;
     /// Set when all protocols need a tick. Many of them watch the state of others, so this is the safe choice.
     net::event work_;
-    /// Set when objects have changed, and when Raft has work. These need the tick of only one group.
+    /// The most frequent events, which need no tick of all protocols: changes of objects, and work of Raft.
     net::event shard_work_;
     net::event raft_work_;
     member_list list_;
@@ -374,6 +379,11 @@ private:
     optional_parts parts_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};
     protocol_host protocols_;
+    const protocol_host::closer close_failed_ = [this](session& which,
+                                                       const protocol_output::failed_link& failed) {
+        mesh_.close(which, failed.is_violation ? close_reason::protocol_violation : close_reason::too_slow,
+                    failed.why);
+    };
     telemetry::registry metrics_{[this](const std::string& what) {
         loop_.log(net::log_level::error, node_component, "collector_failed", what,
                   {{"node", self().node}, {"reason", what}});
@@ -383,6 +393,8 @@ private:
     net::event_timer next_tick_{loop_, work_};
     /// The time at which the shard needs a tick, apart from its protocols.
     net::monotonic_time shard_due_ = net::no_deadline;
+    /// The time to which `next_tick_` was set last.
+    net::monotonic_time tick_due_ = net::no_deadline;
     net::event stop_requested_;
     std::function<net::task<>()> while_stopping_;
     std::function<net::task<>()> before_linking_;

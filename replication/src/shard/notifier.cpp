@@ -12,13 +12,6 @@
 
 namespace phoenix::replication::detail {
 
-namespace {
-
-/// After this time, the remaining notifications are left for the next turn, so that other work is not held up.
-constexpr net::nanoseconds slice = std::chrono::milliseconds(1);
-
-} // namespace
-
 void notifier::check_deadlines() {
     const std::optional<std::uint64_t> left_us = changes_.check_deadlines();
     if (!left_us) {
@@ -27,8 +20,8 @@ void notifier::check_deadlines() {
     // The timer is early, since a cluster clock that catches up is faster than the loop's.
     constexpr std::uint64_t hour_us = 3'600'000'000;
     const std::chrono::microseconds left(std::min(*left_us, hour_us));
-    next_expiry_.set(
-        net::later(loop_.now(), left > slice ? left - left / cluster_clock::slew_divisor : left));
+    next_expiry_.set(net::later(
+        loop_.now(), left > std::chrono::milliseconds(1) ? left - left / cluster_clock::slew_divisor : left));
 }
 
 void notifier::notify(bool has_sent) {
@@ -72,14 +65,11 @@ void notifier::deliver() {
         loop_.log(net::log_level::error, log_component_, "callback_failed",
                   "a subscriber's callback failed: " + net::message_of(thrown));
     };
-    const net::monotonic_time begun = loop_.backend().now();
-    // Up to 16 objects are handled between two clock reads, because a read takes longer than most callbacks.
-    constexpr std::size_t objects_max = 16;
-    std::size_t objects = 1;
+    net::background_slice slice(loop_.background());
+    slice.begin();
     do {
-        changes_.deliver(log_failed, objects);
-        objects = std::min(2 * objects, objects_max);
-    } while (changes_.is_delivering() && loop_.backend().now() - begun < slice);
+        changes_.deliver(log_failed, 1);
+    } while (changes_.is_delivering() && !slice.spend());
     peers_.deliver(log_failed);
     check_deadlines();
     if (!changes_.empty()) {

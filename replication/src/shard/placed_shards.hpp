@@ -39,6 +39,8 @@ public:
     const shard_id id;
     /// Set when the shard needs a tick.
     net::event work;
+    /// Set when its objects have changed.
+    net::event own_work;
     member_list list;
     member_exchange exchange;
     /// Carries the calls between the copies of this shard. Its run() is not needed.

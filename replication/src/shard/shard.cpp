@@ -34,6 +34,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
+    objects_.set_budget(loop_.background());
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
@@ -157,10 +158,38 @@ void shard::notify(bool has_sent) {
 
 void shard::advance() {
     advance_life();
+    wake_callers();
+    ticked_.notify();
+}
+
+bool shard::needs_tick() const noexcept {
+    // A closed incarnation must find out that it is outdated before it sends a batch (closings::tick).
+    return life_.phase() != codec::node_phase::open || life_.next() != net::no_deadline ||
+           delta_.needs_tick() || barriers_.awaits_batches() || gc_.census().is_short() ||
+           members_.list().closings().completed().ended.is_closed(self());
+}
+
+void shard::send_batches(protocol_output& out) {
+    delta_.send_batches(loop_.now(), out);
+    census_due_ = census().serve(loop_.now());
+}
+
+net::monotonic_time shard::after_batches(bool has_sent) {
+    // Collection, expiry, repair, the change history and the trimming of the log wait for the next tick. An ack
+    // usually causes one before this time.
+    constexpr net::nanoseconds tick_delay_max = std::chrono::milliseconds(40);
+    notify(has_sent);
+    wake_callers();
+    ticked_.notify_unconditional();
+    const net::monotonic_time now = loop_.now();
+    return std::min(
+        {now + tick_delay_max, census_due_, objects_.pack(now, !census().is_short()), delta_.tick_due()});
+}
+
+void shard::wake_callers() {
     writes_.update();
     reads_.update();
     tokens_.update();
-    ticked_.notify();
     if (!is_throttled()) {
         unthrottled_.set();
     }

@@ -8,6 +8,12 @@
 //   replica.notify(has_sent);
 //   replica.advance();
 //
+// Local changes and received batches usually need no tick. Unless needs_tick() is true, the host calls only:
+//
+//   replica.before_tick();
+//   replica.send_batches(out);
+//   due = std::min(due, replica.after_batches(has_sent));   // the time of the next tick
+//
 // A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
 // levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
 // shard_host. Use it only on the loop's thread.
@@ -97,7 +103,7 @@ public:
         clock_exchange& clocks;
         /// Has the same links as the shard's protocols.
         rpc_service& calls;
-        /// The shard sets these events when it needs a tick. It sets `own_work` if only objects have changed.
+        /// The shard sets these events when it has work: `work` for a tick, `own_work` if only objects have changed.
         net::event& work;
         net::event& own_work;
         shard_host& host;
@@ -120,6 +126,15 @@ public:
     void notify(bool has_sent);
     /// Ends a tick: continues loading or stopping, and wakes the tasks that wait for a consistency level.
     void advance();
+    /// True if a change or a batch needs a tick, since the shard is in a state in which more depends on them.
+    [[nodiscard]] bool needs_tick() const noexcept;
+
+    /// Calls replicator::send_batches(), and accounts for the memory of the changes. May throw, like a protocol's tick().
+    void send_batches(protocol_output& out);
+
+    /// Serves all that waits for a change or a batch, and cannot wait for a tick. For `has_sent`, see notify(). Returns
+    /// the latest time for a tick, which is never far off. Also call send_batches() again by replicator::batch_due().
+    [[nodiscard]] net::monotonic_time after_batches(bool has_sent);
     /// Must be called after each frame that a protocol has accepted.
     void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
 
@@ -328,6 +343,7 @@ private:
     [[nodiscard]] bool is_collection_paused() const noexcept;
     void freeze() noexcept;
     void advance_life();
+    void wake_callers();
     /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
     [[nodiscard]] std::string conflict() const;
 
@@ -384,6 +400,8 @@ private:
     /// The size of object_store::skipped_types() at the last call of publish_capabilities().
     std::size_t skipped_types_ = 0;
     std::uint64_t lenient_starts_ = 0;
+    /// The result of memory_census::serve() in the last send_batches().
+    net::monotonic_time census_due_ = net::no_deadline;
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
     /// tick of their own.
     bool is_collecting_ = false;

@@ -1,9 +1,11 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/file.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 
-#include "base/yield_timed.hpp"
 #include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
 
@@ -20,9 +22,6 @@
 namespace phoenix::replication {
 
 namespace {
-
-/// Bytes of records to visit between two yields.
-constexpr std::size_t visited_bytes_a_turn = 64UL * 1024;
 
 [[nodiscard]] constexpr std::uint32_t first_generation(journal_series series) noexcept {
     return series == journal_series::first ? 1U << 24 : 1U << 31;
@@ -387,8 +386,9 @@ std::uint64_t last_segment_number(const journal_content& found) noexcept {
 }
 
 net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
-                                        std::function<void(const record&)> visit,
-                                        std::function<net::task<>()> pause, journal_series series) {
+                                        std::function<void(const record&)> visit, journal_series series) {
+    net::loop& here = co_await net::this_loop();
+    net::background_slice slice(here.background());
     journal_content found;
     const std::vector<segment_file> all = co_await find_segments(folder, from, series, found);
     // The length vouches only for its own segment. If a restart has copied that one, the copy may not be durable.
@@ -421,7 +421,7 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
         }
         const std::vector<std::byte> content = co_await read_file(all[index].file.path);
         segment_walk walk(content, begin, limit, durable);
-        std::size_t visited = 0;
+        slice.begin();
         while (const auto next = walk.next()) {
             if (next->number < found.next) {
                 continue; // an earlier segment has this record, too
@@ -429,14 +429,9 @@ net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
             visit(*next);
             tail.add(*next);
             found.next = next->number + 1;
-            visited += record_bytes(next->payload.size());
-            if (visited >= visited_bytes_a_turn) {
-                visited = 0;
-                if (pause) {
-                    co_await pause();
-                } else {
-                    co_await yield_timed();
-                }
+            if (slice.spend(net::background_slice::steps_for_bytes(next->payload.size()))) {
+                co_await net::next_turn();
+                slice.begin();
             }
         }
         add_damage(walk, from, found);

@@ -44,14 +44,37 @@ bool equal_in_constant_time(const digest256& a, const digest256& b) noexcept {
 // OpenSSL's GCM mode, given OpenSSL's AES as its block cipher. EVP_aes_256_gcm() makes the same tags with the same
 // code. But for each tag, it looks up 17 parameters by name, which takes far longer than the tag of a small record.
 struct gmac::state {
+    static constexpr std::size_t block_bytes = 16;
+    static constexpr unsigned blocks_bytes = 16 * block_bytes;
+
     static void encrypt_block(const unsigned char* in, unsigned char* out, const void* key) {
         const auto& self = *static_cast<const state*>(key);
-        // After a failure, `out` is undefined. A tag made from it could reveal the key of GHASH.
-        self.has_failed = EVP_Cipher(self.aes.get(), out, in, 16) <= 0 || self.has_failed;
+        if (self.used == self.plain.size() || std::memcmp(in, &self.plain[self.used], block_bytes) != 0) {
+            self.encrypt_from(in);
+        }
+        std::memcpy(out, &self.encrypted[self.used], block_bytes);
+        self.used += block_bytes;
+    }
+
+    /// Each tag needs one block, which begins with its number. A call of OpenSSL costs as much as ten blocks, so this
+    /// also encrypts the blocks of the next numbers.
+    void encrypt_from(const unsigned char* first) const {
+        std::uint64_t number = 0;
+        std::memcpy(&number, first, sizeof number);
+        for (std::size_t at = 0; at < plain.size(); at += block_bytes, ++number) {
+            std::memcpy(&plain[at], first, block_bytes);
+            std::memcpy(&plain[at], &number, sizeof number);
+        }
+        // After a failure, the blocks are undefined. A tag made from one could reveal the key of GHASH.
+        has_failed = EVP_Cipher(aes.get(), encrypted.data(), plain.data(), blocks_bytes) <= 0 || has_failed;
+        used = 0;
     }
 
     std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> aes{EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free};
     std::unique_ptr<GCM128_CONTEXT, void (*)(GCM128_CONTEXT*)> gcm{nullptr, CRYPTO_gcm128_release};
+    mutable std::array<unsigned char, blocks_bytes> plain{};
+    mutable std::array<unsigned char, blocks_bytes> encrypted{};
+    mutable std::size_t used = blocks_bytes;
     mutable bool has_failed = false;
 };
 

@@ -52,7 +52,7 @@ protocol_host::~protocol_host() {
     }
 }
 
-void protocol_host::add(protocol& added, tick_group group) {
+void protocol_host::add(protocol& added) {
     for (const codec::frame_kind kind : added.kinds()) {
         const auto number = static_cast<std::uint8_t>(kind);
         const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
@@ -63,8 +63,8 @@ void protocol_host::add(protocol& added, tick_group group) {
                             number));
         }
     }
-    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added), group});
-    const hosted& entry = protocols_.back();
+    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added)});
+    hosted& entry = protocols_.back();
     if (entry.builtin != nullptr) {
         builtins_.push_back(entry.builtin);
     }
@@ -170,49 +170,54 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     }
 }
 
-template <class Work>
-void protocol_host::run_guarded(net::monotonic_time now, hosted& owner, Work work) {
-    try {
-        work();
-    } catch (const std::exception& e) {
-        owner.retry = net::later(now, retry_pause);
-        ++owner.failures;
-        loop_.log(net::log_level::error, node_component, "protocol_failed",
-                  std::string("a protocol failed, and is called again within a second: ") + e.what(),
-                  {{"node", node_}, {"reason", e.what()}});
+void protocol_host::record_failure(net::monotonic_time now, hosted& owner, const std::exception& failure) {
+    owner.retry = net::later(now, retry_pause);
+    ++owner.failures;
+    loop_.log(net::log_level::error, node_component, "protocol_failed",
+              std::string("a protocol failed, and is called again within a second: ") + failure.what(),
+              {{"node", node_}, {"reason", failure.what()}});
+}
+
+inline bool protocol_host::tick(hosted& owner, net::monotonic_time now, const closer& close) {
+    owner.retry = net::no_deadline;
+    return send_for(owner, now, close, [&](protocol_output& out) { owner.self->tick(now, out); });
+}
+
+bool protocol_host::tick(net::monotonic_time now, const closer& close) {
+    bool has_sent = false;
+    for (hosted& each : protocols_) {
+        has_sent = tick(each, now, close) || has_sent;
+    }
+    return has_sent;
+}
+
+void protocol_host::tick(net::monotonic_time now, const closer& close, codec::frame_kind of) {
+    if (hosted* const owner = by_kind_[static_cast<std::uint8_t>(of)]) {
+        tick(*owner, now, close);
     }
 }
 
-bool protocol_host::tick(net::monotonic_time now, const closer& close, std::optional<tick_group> only) {
-    bool has_sent = false;
-    for (hosted& each : protocols_) {
-        if (only && each.group != *only) {
-            continue;
-        }
-        each.retry = net::no_deadline;
-        run_guarded(now, each, [&] { each.self->tick(now, out_); });
-        if (out_.empty()) {
-            continue;
-        }
-        has_sent = has_sent || std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
-                       return !is_acknowledgement(sent.frame.kind());
-                   });
-        if (preamble_ && &each != &protocols_.front()) {
-            send_preambles(now);
-        }
-        flush(close, each.sent);
-        out_.clear();
+bool protocol_host::send_output(net::monotonic_time now, hosted& owner, const closer& close) {
+    const bool has_sent = std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
+        return !is_acknowledgement(sent.frame.kind());
+    });
+    if (preamble_ && &owner != &protocols_.front()) {
+        send_preambles(now);
     }
+    flush(close, owner.sent);
+    out_.clear();
     return has_sent;
 }
 
 void protocol_host::send_preambles(net::monotonic_time now) {
     protocol_output withheld;
-    run_guarded(now, protocols_.front(), [&] {
+    try {
         for (const protocol_output::outgoing& each : out_.frames) {
             preamble_(each.link, withheld);
         }
-    });
+    } catch (const std::exception& e) {
+        record_failure(now, protocols_.front(), e);
+    }
     send(withheld, protocols_.front().sent);
 }
 

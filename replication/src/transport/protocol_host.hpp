@@ -21,10 +21,10 @@
 
 #include <array>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <list>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,9 +34,6 @@ namespace phoenix::replication::detail {
 
 /// The component name in the log records of a node and its protocols.
 inline constexpr std::string_view node_component = "replication.node";
-
-/// The groups of protocols that can tick without the others. The node's most frequent events concern only one of them.
-enum class tick_group : std::uint8_t { shard, raft, others };
 
 class protocol_host {
 public:
@@ -52,7 +49,7 @@ public:
 
     /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
     /// is in use already, or would be refused by peers. The protocol gets the links that are up.
-    void add(protocol& added, tick_group group = tick_group::others);
+    void add(protocol& added);
 
     /// Applies the protocols' present windows to all links.
     void update_windows() noexcept;
@@ -80,9 +77,19 @@ public:
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                  bool is_held_back = false);
 
-    /// Calls tick() of all protocols, or of `only` one group, and sends their output. Returns true if the output contained
-    /// frames other than reports and acknowledgements. An exception of one protocol does not affect the others.
-    bool tick(net::monotonic_time now, const closer& close, std::optional<tick_group> only = {});
+    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
+    /// reports and acknowledgements. An exception of one protocol does not affect the others.
+    bool tick(net::monotonic_time now, const closer& close);
+
+    /// Like tick(), but only for the protocol that handles this kind of frame, if there is one.
+    void tick(net::monotonic_time now, const closer& close, codec::frame_kind of);
+
+    /// Calls `produce(output)` in place of the tick() of the protocol that handles this kind of frame. Precondition:
+    /// there is such a protocol.
+    template <class Produce>
+    bool send_for(codec::frame_kind of, net::monotonic_time now, const closer& close, Produce produce) {
+        return send_for(*by_kind_[static_cast<std::uint8_t>(of)], now, close, produce);
+    }
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept;
 
@@ -130,7 +137,6 @@ private:
         protocol* self;
         /// The same object; null unless it is a builtin_protocol.
         builtin_protocol* builtin;
-        tick_group group;
         /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
         traffic sent = {};
@@ -156,9 +162,21 @@ private:
         bool is_written = false;
     };
 
-    /// Calls `work`. If it throws, logs that as a failure of `owner`, and schedules a retry.
-    template <class Work>
-    void run_guarded(net::monotonic_time now, hosted& owner, Work work);
+    template <class Produce>
+    bool send_for(hosted& owner, net::monotonic_time now, const closer& close, Produce produce) {
+        try {
+            produce(out_);
+        } catch (const std::exception& e) {
+            record_failure(now, owner, e);
+        }
+        return !out_.empty() && send_output(now, owner, close);
+    }
+
+    bool tick(hosted& owner, net::monotonic_time now, const closer& close);
+    /// Logs an exception of `owner`, and schedules a retry.
+    void record_failure(net::monotonic_time now, hosted& owner, const std::exception& failure);
+    /// Empties `out_`. The result is that of tick().
+    bool send_output(net::monotonic_time now, hosted& owner, const closer& close);
     void set_windows(session& of) const noexcept;
     void send_preambles(net::monotonic_time now);
     void send(protocol_output& out, traffic& sent);
@@ -171,7 +189,7 @@ private:
     std::list<hosted> protocols_;
     /// The elements of `protocols_` that are builtin protocols, in the same order.
     std::list<builtin_protocol*> builtins_;
-    std::array<const hosted*, 256> by_kind_{};
+    std::array<hosted*, 256> by_kind_{};
     std::array<traffic, 256> received_by_kind_{};
     std::map<link_id, hosted_link> links_;
     /// The elements of `links_` that may have unsent frames.

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -185,6 +186,7 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
 net::task<> session::read(session_receiver& receiver) {
     net::turn_budget budget(loop_, part_bytes_a_turn);
     turn_share share(loop_, receiver.backlog_time_);
+    net::background_slice transfer(loop_.background());
     for (;;) {
         std::optional<codec::received_frame> received = frames_.try_read();
         if (!received) {
@@ -200,6 +202,9 @@ net::task<> session::read(session_receiver& receiver) {
                 continue;
             }
             received = expand(*received);
+            if (received->kind() == codec::frame_kind::transfer_objects) [[unlikely]] {
+                transfer.begin();
+            }
             handle(receiver, *received);
         } catch (const session_closed&) {
             throw;
@@ -211,6 +216,12 @@ net::task<> session::read(session_receiver& receiver) {
         if (is_limited && is_object_part(received->kind()) && budget.spend(received->header().length))
             [[unlikely]] {
             co_await net::next_turn();
+        } else if (is_limited && received->kind() == codec::frame_kind::transfer_objects) [[unlikely]] {
+            if (transfer.spend(net::background_slice::steps_for_bytes(received->payload().size()))) {
+                co_await net::next_turn();
+            } else if (std::exchange(must_yield_, false)) {
+                co_await net::yield();
+            }
         } else if (is_limited && share.spend(received->payload().size())) [[unlikely]] {
             co_await net::next_turn();
             share.resume();

@@ -55,6 +55,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/asio/bridge.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/byte_stream.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/connect.hpp>

@@ -128,6 +128,50 @@ BOOST_AUTO_TEST_CASE(agent_per_request) {
     BOOST_TEST(seen == (std::vector{1, 2, 3, 4, 5, 0}), boost::test_tools::per_element());
 }
 
+BOOST_AUTO_TEST_CASE(a_handle_opens_only_the_fields_that_it_uses) {
+    BOOST_TEST(says(error_of([&] { (void)node(1).open_agent<session>(""); }), {"expected an id"}));
+    {
+        agent<session> handle = node(1).open_agent<session>("7");
+        const agent<session> copy = handle;
+        BOOST_TEST(says(metrics_of(1), {"open 0"}));
+        apply(1, handle.shared.set(1));
+        BOOST_TEST(value_of(1, copy.shared.read()) == 1);
+        BOOST_TEST(says(metrics_of(1), {"open 1\n"}));
+
+        const auto floor_of = [](const agent<session>& each) {
+            return detail::field_access::handle(each.shared).floor;
+        };
+        BOOST_TEST((floor_of(handle) != nullptr && floor_of(handle) == floor_of(copy)));
+        BOOST_TEST((floor_of(handle) != floor_of(node(1).open_agent<session>("7"))));
+    }
+    BOOST_TEST(says(metrics_of(1), {"open 0"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_local_value_lasts_as_long_as_any_handle_on_its_agent) {
+    const auto new_handle = [&](std::string_view id = "7") {
+        return node(1).open_agent<session>(id);
+    };
+    const std::array neighbours{new_handle("6"), new_handle("70")};
+    std::optional<agent<session>> first = new_handle();
+    apply(1, new_handle().draft.set(1));
+    std::optional<agent<session>> second = new_handle();
+    first.reset();
+    BOOST_TEST(ids_on(1) == texts{"7"});
+
+    // A subscription is the last user of the field, and ends after an unused handle was opened.
+    subscription watching = new_handle().draft.on_change([](int) {});
+    second.reset();
+    first = new_handle();
+    watching.end();
+    world.run_for(10ms);
+    BOOST_TEST(value_of(1, new_handle().draft.read()) == 1);
+
+    first.reset();
+    BOOST_TEST(says(metrics_of(1), {"open 0", "kept_bytes 0"}));
+    BOOST_TEST(value_of(1, new_handle().draft.read()) == 0);
+    BOOST_TEST(value_of(1, neighbours[1].draft.read()) == 0);
+}
+
 BOOST_AUTO_TEST_CASE(local_fields_without_a_handle_count_towards_the_memory_limit) {
     const auto fill = [&](int id) {
         return await(

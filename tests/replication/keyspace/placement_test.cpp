@@ -395,7 +395,11 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_shard) {
         });
     here.settle_shards();
     BOOST_TEST(static_cast<bool>(here.await(1, here[1].space.update(set, "flag", true, 1s))));
-    BOOST_TEST(here.await(1, here[1].space.read<brittle_flag>("flag", 1s)).reason == "the flag is broken");
+    const call_options queued(consistency_level::majority, 1s);
+    BOOST_TEST(here.await(1, here[1].space.read<brittle_flag>("flag", queued)).reason ==
+               "the flag is broken");
+    BOOST_TEST(here.await(1, here[1].space.read<brittle_flag>("flag", 1s)).value.is_set,
+               "a direct read encodes nothing");
     BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
 }
 

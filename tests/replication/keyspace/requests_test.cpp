@@ -4,6 +4,8 @@
 
 #include "behaviour_lab.hpp"
 
+#include <random>
+
 namespace phoenix::replication::testing::behaviour {
 
 namespace {
@@ -41,6 +43,43 @@ net::task<std::uint64_t> turns_for_listing(state_adapter* state, std::string pre
     co_return here.statistics().turns - before;
 }
 
+using eventful_operation = keyspace_operation<words, std::string, std::uint64_t>;
+
+/// Defines an operation on all nodes that counts its `runs`, and returns the size of the set. It adds its word, except
+/// that some words make it fail or do nothing.
+[[nodiscard]] eventful_operation define_eventful(const behaviour_lab& lab, int& runs) {
+    const auto edit = [&runs](auto editor, const std::string& word) -> std::uint64_t {
+        ++runs;
+        if (word == "refuse") {
+            throw std::system_error(make_error_code(crdt::errc::insufficient_rights));
+        }
+        if (word != "nothing") {
+            editor.add(word);
+        }
+        if (word == "throw") {
+            throw std::runtime_error("too late");
+        }
+        return editor->size();
+    };
+    std::optional<eventful_operation> defined;
+    for (const node_id id : lab.ids()) {
+        defined = placed_at(lab, id).space.define<words, std::string>("eventful", edit);
+    }
+    return *defined;
+}
+
+[[nodiscard]] std::string counters_of(const keyspace& space, const keyspace_counters& before) {
+    using counters = keyspace_counters;
+    const counters now = space.status().counters;
+    std::string text;
+    for (const auto member :
+         {&counters::writes_applied, &counters::writes_rejected, &counters::writes_unknown,
+          &counters::reads_answered, &counters::reads_failed, &counters::forwarded}) {
+        text += " " + std::to_string(now.*member - before.*member);
+    }
+    return text;
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_SUITE(placed_requests_test)
@@ -73,6 +112,21 @@ BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_
     BOOST_TEST(far.take() == "added {t}a +tea; changed {t}a +rum");
 }
 
+BOOST_AUTO_TEST_CASE(subscribers_get_a_lone_write_without_waiting_for_a_timer) {
+    behaviour_lab lab(placed_kind(false, 2));
+    std::array<event_log, 2> logs;
+    const subscription here = lab.state(lab.replicas[0]).on_change(lab.key, logs[0].handler());
+    const subscription there = lab.state(lab.replicas[1]).on_change(lab.key, logs[1].handler());
+    for (const char* const word : {"tea", "rum", "gin", "ale"}) {
+        lab.world.run_for(1s);
+        BOOST_TEST(lab.add(lab.replicas[0], lab.key, word, consistency_level::local).is_ok());
+        lab.world.run_for(8ms);
+        for (event_log& each : logs) {
+            BOOST_TEST(each.take().ends_with(word));
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_replica_serves_its_own_requests_at_once_but_lets_the_loop_turn) {
     behaviour_lab lab(placed_kind(false, 2));
     const node_id self = lab.replicas[0];
@@ -82,6 +136,84 @@ BOOST_AUTO_TEST_CASE(a_replica_serves_its_own_requests_at_once_but_lets_the_loop
     BOOST_TEST((more >= 5 && more <= 20), more << " turns");
     lab.pause();
     BOOST_TEST(lab.read(lab.replicas[1], lab.key) == " tea");
+}
+
+BOOST_AUTO_TEST_CASE(direct_calls_have_the_results_and_counters_of_queued_requests) {
+    node_options options;
+    options.tuning.store.unpacked_objects_min = options.tuning.store.unpacked_objects_max = 2;
+    behaviour_lab lab(placed_kind(true), options);
+    placed_adapter& user = placed_at(lab, lab.user);
+    int runs = 0;
+    const eventful_operation eventful = define_eventful(lab, runs);
+    const std::vector<std::string> choices{"tea", "rum", "gin", "ale", "nothing", "refuse", "throw"};
+    // A token sends a request through the queue. The two ways have separate keys in one shard.
+    const auto play = [&](std::uint32_t seed, causal_token* token) {
+        std::mt19937 random(seed);
+        const std::string key = (token != nullptr ? "{t}queued" : "{t}direct") +
+                                std::to_string(random() % 5) +
+                                std::string(random() % 40 == 0 ? 100'000 : 0, 'k');
+        const std::string& word = choices[random() % choices.size()];
+        const call_options call(consistency_level::local, random() % 20 == 0 ? 0s : 1s, token);
+        const keyspace_counters before = user.space.status().counters;
+        const auto outcome_of = [&](const result<>& status) {
+            return std::string(to_string(status.outcome)) + " " + status.error.message() + ", runs " +
+                   std::to_string(std::exchange(runs, 0)) + ", counters" + counters_of(user.space, before) +
+                   ": ";
+        };
+        const auto action = random() % 6;
+        if (action == 0) {
+            const auto written = lab.await(lab.user, user.space.update(user.add_word, key, word, call));
+            return outcome_of(written) + to_string(written.value) + " " +
+                   std::to_string(written.value.others);
+        }
+        if (action <= 2) {
+            const auto written = lab.await(
+                lab.user, action == 1 ? user.space.shrink(eventful, key, word, call)
+                                      : user.space.update(eventful, key, word, expiry::after(10s), call));
+            return outcome_of(written) + std::to_string(written.value);
+        }
+        const result<words> found = lab.await(lab.user, user.space.read<words>(key, call));
+        return outcome_of(found) + spell(found.value);
+    };
+    for (std::uint32_t seed = 0; seed < 400; ++seed) {
+        causal_token token;
+        const std::string direct = play(seed, nullptr);
+        BOOST_TEST_REQUIRE(direct == play(seed, &token), "seed " << seed << ": " << direct);
+        // Objects are packed in the short pauses, and expire in the long ones.
+        lab.world.run_for(seed % 50 == 49 ? 11'000ms : seed % 5 == 0 ? 200ms : 0ms);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_direct_call_begins_when_it_is_awaited_and_a_refusal_runs_once_on_each_replica) {
+    behaviour_lab lab(placed_kind(true));
+    keyspace& space = placed_at(lab, lab.user).space;
+    int runs = 0;
+    const eventful_operation eventful = define_eventful(lab, runs);
+    auto read = space.read<words>(lab.key);
+    auto write = space.update(eventful, lab.key, "tea");
+    lab.pause();
+    BOOST_TEST(runs == 0);
+    BOOST_TEST(lab.await(lab.user, std::move(write)).value_or_throw() == 1U);
+    BOOST_TEST(spell(lab.await(lab.user, std::move(read)).value_or_throw()) == " tea");
+
+    const auto refused = lab.await(lab.user, space.update(eventful, lab.key, "refuse"));
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == crdt::errc::insufficient_rights));
+    BOOST_TEST(runs == 1 + 3);
+}
+
+BOOST_AUTO_TEST_CASE(a_direct_write_of_a_strict_type_runs_once_and_waits_for_the_disk) {
+    state_kind strict = placed_kind(true, 1);
+    strict.declare = [](test_node& added) {
+        added.types.add<words>(durability::disk);
+        added.options.directory = "/";
+    };
+    behaviour_lab lab(strict);
+    int runs = 0;
+    const eventful_operation eventful = define_eventful(lab, runs);
+    keyspace& space = placed_at(lab, lab.user).space;
+    BOOST_TEST(lab.await(lab.user, space.update(eventful, lab.key, "tea")).value_or_throw() == 1U);
+    BOOST_TEST(runs == 1);
+    BOOST_TEST(lab.await(lab.user, turns_for_requests(&lab.state(lab.user), "{t}b", 1)) > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(slow_operations_are_spread_over_turns_and_keep_their_order) {

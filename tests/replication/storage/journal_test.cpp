@@ -116,7 +116,7 @@ private:
                 lab.found.push_back(text_of(each));
             }
         };
-        lab.content = co_await read_journal("/", lab.from, visit, nullptr, lab.series);
+        lab.content = co_await read_journal("/", lab.from, visit, lab.series);
         if (!lab.next_) {
             co_return;
         }

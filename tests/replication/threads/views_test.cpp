@@ -49,8 +49,8 @@ struct gauge {
     struct census {
         census() noexcept { ++copies; }
 
-        census(const census&) noexcept {
-            stall();
+        census(const census& other) {
+            *this = other;
             ++copies;
         }
 

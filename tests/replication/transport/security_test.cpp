@@ -421,6 +421,13 @@ BOOST_AUTO_TEST_CASE(tags_are_those_of_aes_gcm) {
         BOOST_TEST_REQUIRE((signer.sign(number, message) == tag_by_evp(key, number, message)),
                            size << " bytes");
     }
+    // A link numbers its records consecutively, and the signer prepares for that. Numbers may also repeat or wrap.
+    const byte_string message(20, std::byte{1});
+    for (std::uint64_t number = UINT64_MAX - 40; number != 100; ++number) {
+        for (int times = number % 37 == 0 ? 2 : 1; times > 0; --times) {
+            BOOST_TEST_REQUIRE((signer.sign(number, message) == tag_by_evp(key, number, message)), number);
+        }
+    }
 }
 
 BOOST_AUTO_TEST_CASE(the_small_frames_of_one_turn_share_a_record) {

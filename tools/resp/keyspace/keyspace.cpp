@@ -144,7 +144,7 @@ void keyspace::note_object(const replication::stored_object& object) {
         return;
     }
     replication::stored_object::state_buffer room;
-    const bool is_plain = object.is_packed() && type_.plain()->is_plain(object.encoded_state(room));
+    const bool is_plain = object.is_packed() && type_.plain()->is_simple(object.encoded_state(room));
     note(object.index(), is_plain ? summary() : summary(*value_view(object)));
 }
 

@@ -221,7 +221,7 @@ bool redis_value::join_plain(plain_form& delta) {
     if (!delta.is_string_) {
         return delta.renewal_ == 0 && join_register(delta.counter_, &slots::counter);
     }
-    crdt::detail::plain_register<expiring_text> string{
+    plain_form::plain_write<expiring_text> string{
         delta.string_.dots, delta.string_.time, {crdt::shared_string(delta.string_.value)}};
     return join_register(string, &slots::string);
 }
@@ -293,7 +293,10 @@ bool redis_value::plain_form::read_renewal(crdt::byte_reader& in) {
 
 bool redis_value::plain_form::join(plain_form& delta) {
     if (is_string_ || delta.is_string_) {
-        return is_string_ == delta.is_string_ && string_.join(delta.string_);
+        const crdt::detail::plain_dots before = string_.dots;
+        string_ = delta.string_;
+        string_.dots.first = std::min(before.first, string_.dots.first);
+        return is_string_ == delta.is_string_ && delta.string_.dots.replaces(before.writer, before.last);
     }
     return delta.renewal_ == 0 && delta.counter_.dots.first > renewal_ && counter_.join(delta.counter_);
 }

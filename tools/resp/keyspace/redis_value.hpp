@@ -225,13 +225,20 @@ public:
 private:
     friend redis_value;
 
+    template <class Value>
+    struct plain_write {
+        crdt::detail::plain_dots dots;
+        crdt::timestamp time;
+        Value value;
+    };
+
     [[nodiscard]] bool read_counter(crdt::byte_reader& in);
     [[nodiscard]] bool read_renewal(crdt::byte_reader& in);
     void write_string(crdt::byte_writer& out, const crdt::detail::plain_dots& dots) const;
     void write_renewal(crdt::byte_writer& out) const;
 
     bool is_string_ = false;
-    crdt::detail::plain_register<crdt::shared_string> string_;
+    plain_write<std::string_view> string_;
     crdt::detail::plain_count counter_;
     /// The dot of the renewal "never" with which the counter was created; 0 if there is none.
     std::uint64_t renewal_ = 0;

@@ -7,9 +7,11 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,6 +19,8 @@
 #include <vector>
 
 namespace phoenix::crdt {
+
+static_assert(std::endian::native == std::endian::little, "numbers of a fixed size are copied as they are");
 
 /// Selects whether a byte_writer copies a large shared_string or refers to it.
 enum class large_strings : std::uint8_t {
@@ -82,10 +86,10 @@ public:
     }
 
     /// Eight bytes, little-endian.
-    void write_fixed64(std::uint64_t value);
+    void write_fixed64(std::uint64_t value) { write_fixed(value); }
 
     /// Four bytes, little-endian.
-    void write_fixed32(std::uint32_t value);
+    void write_fixed32(std::uint32_t value) { write_fixed(value); }
 
     void write_raw(std::span<const std::byte> data) {
         if (data.size() > room()) [[unlikely]] {
@@ -130,11 +134,6 @@ public:
 
     [[nodiscard]] bool marks_defaults() const noexcept { return marks_defaults_; }
 
-    /// Returns the bytes that were written since size() was `start`. Precondition: they were all written flat.
-    [[nodiscard]] std::span<const std::byte> since(std::size_t start) const noexcept {
-        return std::span(buffer_.data(), size_).last(size() - start);
-    }
-
     /// False if the writer refers to large strings.
     [[nodiscard]] bool is_flat() const noexcept { return inserted_bytes_ == 0; }
 
@@ -174,6 +173,14 @@ public:
 
 private:
     [[nodiscard]] std::size_t room() const noexcept { return buffer_.size() - size_; }
+
+    template <class Number>
+    [[gnu::always_inline]] void write_fixed(Number value) {
+        if (room() < sizeof value) [[unlikely]] {
+            return append(std::bit_cast<std::array<std::byte, sizeof value>>(value));
+        }
+        std::memcpy(buffer_.data() + std::exchange(size_, size_ + sizeof value), &value, sizeof value);
+    }
 
     void write_long_varint(std::uint64_t value);
     void write_varint_bytewise(std::uint64_t value);
@@ -219,11 +226,21 @@ public:
     explicit byte_reader(const byte_source& from, unknown_members unknown = unknown_members::refuse) noexcept
         : data_(from.base), rope_(from.rope), unknown_(unknown) {}
 
-    /// Returns a reader at the same position, for bytes from byte_writer::write_flat().
-    [[nodiscard]] byte_reader skipping_unknown_members() const noexcept {
+    /// Returns a reader at the same position, for bytes from byte_writer::write_flat(). It sets `*is_foreign`, unless
+    /// that is null, when it meets a struct that this release would have encoded differently.
+    [[nodiscard]] byte_reader skipping_unknown_members(bool* is_foreign = nullptr) const noexcept {
         byte_reader copy(data_, unknown_members::skip);
         copy.position_ = position_;
+        copy.is_foreign_ = is_foreign;
         return copy;
+    }
+
+    /// The argument of skipping_unknown_members(); otherwise null.
+    [[nodiscard]] bool* foreign_flag() const noexcept { return is_foreign_; }
+
+    /// Returns the bytes that were read since position() was `start`.
+    [[nodiscard]] std::span<const std::byte> since(std::size_t start) const noexcept {
+        return data_.subspan(start, position_ - start);
     }
 
     /// Null if the reader has plain bytes.
@@ -244,7 +261,7 @@ public:
     }
 
     /// Reads a varint and refuses values above `max`. `what` names the value in the error message.
-    [[nodiscard]] std::uint64_t read_varint(std::uint64_t max, const char* what) {
+    [[nodiscard, gnu::always_inline]] std::uint64_t read_varint(std::uint64_t max, const char* what) {
         const std::size_t at = position_;
         const std::uint64_t value = read_varint();
         if (value > max) [[unlikely]] {
@@ -255,7 +272,7 @@ public:
 
     /// Reads the count that precedes a list of elements. Each element takes at least `least_bytes`. Throws if that many
     /// elements cannot fit into the remaining bytes, so that a forged count cannot cause a huge allocation.
-    [[nodiscard]] std::size_t read_count(std::size_t least_bytes, const char* what) {
+    [[nodiscard, gnu::always_inline]] std::size_t read_count(std::size_t least_bytes, const char* what) {
         const std::size_t at = position_;
         const std::uint64_t count = read_varint();
         if (count > remaining() / least_bytes) [[unlikely]] {
@@ -264,8 +281,9 @@ public:
         return static_cast<std::size_t>(count);
     }
 
-    [[nodiscard]] std::uint64_t read_fixed64();
-    [[nodiscard]] std::uint32_t read_fixed32();
+    [[nodiscard]] std::uint64_t read_fixed64() { return read_fixed<std::uint64_t>(); }
+
+    [[nodiscard]] std::uint32_t read_fixed32() { return read_fixed<std::uint32_t>(); }
 
     [[nodiscard]] std::span<const std::byte> read_raw(std::size_t size) {
         if (size > remaining()) [[unlikely]] {
@@ -311,6 +329,7 @@ public:
 
     /// Called by the templates in bytes.hpp to report invalid values.
     [[noreturn]] static void refuse_bits(std::size_t offset, std::size_t bits, std::int64_t found);
+    [[noreturn]] static void refuse_float(std::size_t offset);
     [[noreturn]] static void refuse_version(std::uint8_t found);
 
 private:
@@ -320,12 +339,21 @@ private:
     [[noreturn]] void refuse_size(std::size_t wanted) const;
     [[noreturn]] void refuse_rest() const;
     [[noreturn]] void refuse_end() const;
+
+    template <class Number>
+    [[nodiscard, gnu::always_inline]] Number read_fixed() {
+        Number value;
+        std::memcpy(&value, read_raw(sizeof value).data(), sizeof value);
+        return value;
+    }
+
     [[nodiscard]] std::uint64_t read_long_varint();
     [[nodiscard]] std::uint64_t read_varint_bytewise();
 
     std::span<const std::byte> data_;
     std::size_t position_ = 0;
     const byte_rope* rope_;
+    bool* is_foreign_ = nullptr;
     unknown_members unknown_;
 };
 

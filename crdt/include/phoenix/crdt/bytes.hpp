@@ -8,10 +8,10 @@
 //
 // Each value has exactly one encoding. The reader refuses all other bytes, such as overlong numbers and unsorted or
 // repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
-// Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
-// written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
-// are written in sorted order, so even the keys of unordered ones need operator<. See also
-// memberwise.hpp and encoded.hpp. Your own classes need:
+// Floating-point numbers are their IEEE bits, little-endian; -0.0 is written as 0.0, and all NaNs are written alike.
+// Strings, vectors, sets and maps are written as their size, followed by their elements. The numbers in a vector or an
+// array have their full size, so that they are copied in one piece. Sets and maps are written in sorted order, so even
+// the keys of unordered ones need operator<. See also memberwise.hpp and encoded.hpp. Your own classes need:
 //
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);
@@ -39,6 +39,7 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <functional>
 #include <limits>
 #include <optional>
@@ -79,11 +80,32 @@ template <byte_value T>
     return value_bytes<T>::read(in);
 }
 
+namespace detail {
+
+/// Moves the reader past a value. Unlike read_value(), this may accept invalid bytes.
+template <byte_value T>
+void skip_value(byte_reader& in) {
+    if constexpr (requires { value_bytes<T>::skip(in); }) {
+        value_bytes<T>::skip(in);
+    } else {
+        static_cast<void>(read_value<T>(in));
+    }
+}
+
+} // namespace detail
+
 template <has_byte_members T>
 struct value_bytes<T> {
     static void write(byte_writer& out, const T& value) { value.write(out); }
 
     static T read(byte_reader& in) { return T::read(in); }
+
+    /// A class that merely inherits skip_encoding() may have a longer encoding, so the function names its class.
+    static void skip(byte_reader& in)
+        requires requires { T::skip_encoding(in, std::type_identity<T>()); }
+    {
+        T::skip_encoding(in, std::type_identity<T>());
+    }
 };
 
 template <>
@@ -123,7 +145,7 @@ struct value_bytes<T> {
         out.write_varint((static_cast<std::uint64_t>(wide) << 1) ^ static_cast<std::uint64_t>(wide >> 63));
     }
 
-    static T read(byte_reader& in) {
+    [[gnu::always_inline]] static T read(byte_reader& in) {
         const std::size_t at = in.position();
         const std::uint64_t raw = in.read_varint();
         const auto wide = static_cast<std::int64_t>((raw >> 1) ^ (0 - (raw & 1)));
@@ -139,6 +161,9 @@ template <class T>
 struct value_bytes<T> {
     using number = std::underlying_type_t<T>;
 
+    /// A specialization for an enumeration of the user lacks this.
+    using copied_as = number;
+
     static void write(byte_writer& out, T value) { write_value(out, static_cast<number>(value)); }
 
     static T read(byte_reader& in) { return static_cast<T>(read_value<number>(in)); }
@@ -150,6 +175,7 @@ struct value_bytes<T> {
     using bits = std::conditional_t<sizeof(T) == 4, std::uint32_t, std::uint64_t>;
 
     static constexpr auto nan = static_cast<bits>(sizeof(T) == 4 ? 0x7fc0'0000 : 0x7ff8'0000'0000'0000);
+    static constexpr auto infinity = static_cast<bits>(sizeof(T) == 4 ? 0x7f80'0000 : 0x7ff0'0000'0000'0000);
 
     /// Returns one bit pattern for both zeros, and one for all NaNs. Compares no floating-point numbers, since the result
     /// of that depends on the compiler's flags and on the mode of the thread.
@@ -160,20 +186,24 @@ struct value_bytes<T> {
         return canonical_bits(raw);
     }
 
-    static void write(byte_writer& out, const T& value) { out.write_fixed64(canonical(value)); }
-
-    static T read(byte_reader& in) {
-        const std::size_t at = in.position();
-        const std::uint64_t raw = in.read_fixed64();
-        if (raw != canonical_bits(static_cast<bits>(raw))) {
-            byte_reader::fail_at(at, "the canonical form of a floating-point number");
+    [[gnu::always_inline]] static void write(byte_writer& out, const T& value) {
+        if constexpr (sizeof(T) == 4) {
+            out.write_fixed32(canonical(value));
+        } else {
+            out.write_fixed64(canonical(value));
         }
-        return std::bit_cast<T>(static_cast<bits>(raw));
+    }
+
+    [[gnu::always_inline]] static T read(byte_reader& in) {
+        const auto raw = static_cast<bits>(sizeof(T) == 4 ? in.read_fixed32() : in.read_fixed64());
+        if (raw != canonical_bits(raw)) [[unlikely]] {
+            byte_reader::refuse_float(in.position() - sizeof raw);
+        }
+        return std::bit_cast<T>(raw);
     }
 
 private:
     [[nodiscard]] static bits canonical_bits(bits raw) noexcept {
-        constexpr auto infinity = static_cast<bits>(sizeof(T) == 4 ? 0x7f80'0000 : 0x7ff0'0000'0000'0000);
         const bits magnitude = raw & (~bits(0) >> 1);
         return magnitude > infinity ? nan : magnitude == 0 ? 0 : raw;
     }
@@ -230,24 +260,83 @@ struct value_bytes<std::string> {
     static void write(byte_writer& out, const std::string& value) { out.write_string(value); }
 
     static std::string read(byte_reader& in) { return std::string(in.read_string()); }
+
+    static void skip(byte_reader& in) { static_cast<void>(in.read_string()); }
 };
+
+namespace detail {
+
+/// The elements that a vector or an array encodes as they are in memory. A release may replace an integer by an
+/// enumeration, so their bytes must be equal.
+template <class T>
+concept fixed_number = (std::is_arithmetic_v<T> && !std::same_as<T, bool>) || std::same_as<T, std::byte> ||
+                       (std::is_enum_v<T> && !std::same_as<typename value_bytes<T>::copied_as, bool>);
+
+/// Returns true if any of the floating-point numbers is -0.0 or NaN, so that it may not be canonical.
+[[nodiscard]] bool has_odd_floats(std::span<const std::byte> numbers, std::size_t bytes_each) noexcept;
+
+template <fixed_number T>
+void write_numbers(byte_writer& out, std::span<const T> numbers) {
+    if (std::floating_point<T> && has_odd_floats(std::as_bytes(numbers), sizeof(T))) [[unlikely]] {
+        std::for_each(numbers.begin(), numbers.end(), [&](const T& each) { write_value(out, each); });
+    } else {
+        out.write_raw(std::as_bytes(numbers));
+    }
+}
+
+/// Returns the bytes of `count` valid numbers. They need not be aligned.
+template <fixed_number T>
+[[nodiscard]] std::span<const std::byte> read_numbers(byte_reader& in, std::size_t count) {
+    byte_reader each = in;
+    const std::span<const std::byte> all = in.read_raw(count * sizeof(T));
+    if (std::floating_point<T> && has_odd_floats(all, sizeof(T))) [[unlikely]] {
+        for (; count > 0; --count) {
+            static_cast<void>(read_value<T>(each));
+        }
+    }
+    return all;
+}
+
+} // namespace detail
 
 template <byte_value T>
 struct value_bytes<std::vector<T>> {
     static void write(byte_writer& out, const std::vector<T>& values) {
         out.write_varint(values.size());
-        for (const T& each : values) {
-            write_value(out, each);
+        if constexpr (detail::fixed_number<T>) {
+            detail::write_numbers<T>(out, values);
+        } else {
+            for (const T& each : values) {
+                write_value(out, each);
+            }
         }
     }
 
     static std::vector<T> read(byte_reader& in) {
-        // Each element must take at least one byte, so elements such as std::monostate are not supported.
         std::vector<T> values;
-        for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
-            values.push_back(read_value<T>(in));
+        if constexpr (detail::fixed_number<T>) {
+            const std::size_t count = in.read_count(sizeof(T), "elements");
+            const std::span<const std::byte> bytes = detail::read_numbers<T>(in, count);
+            values.resize(count);
+            std::copy(bytes.begin(), bytes.end(), reinterpret_cast<std::byte*>(values.data()));
+        } else {
+            // Each element must take at least one byte, so elements such as std::monostate are not supported.
+            for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
+                values.push_back(read_value<T>(in));
+            }
         }
         return values;
+    }
+
+    static void skip(byte_reader& in) {
+        std::size_t left = in.read_count(1, "elements");
+        if constexpr (detail::fixed_number<T>) {
+            static_cast<void>(in.read_raw(left * sizeof(T)));
+        } else {
+            for (; left > 0; --left) {
+                detail::skip_value<T>(in);
+            }
+        }
     }
 };
 
@@ -304,15 +393,24 @@ template <byte_value T, std::size_t N>
     requires std::default_initializable<T>
 struct value_bytes<std::array<T, N>> {
     static void write(byte_writer& out, const std::array<T, N>& values) {
-        for (const T& each : values) {
-            write_value(out, each);
+        if constexpr (detail::fixed_number<T>) {
+            detail::write_numbers<T>(out, values);
+        } else {
+            for (const T& each : values) {
+                write_value(out, each);
+            }
         }
     }
 
     static std::array<T, N> read(byte_reader& in) {
         std::array<T, N> values{};
-        for (T& each : values) {
-            each = read_value<T>(in);
+        if constexpr (detail::fixed_number<T>) {
+            const std::span<const std::byte> bytes = detail::read_numbers<T>(in, N);
+            std::copy(bytes.begin(), bytes.end(), reinterpret_cast<std::byte*>(values.data()));
+        } else {
+            for (T& each : values) {
+                each = read_value<T>(in);
+            }
         }
         return values;
     }
@@ -356,6 +454,24 @@ template <class T, class... Enclosing, class... Parts>
 
 template <class T>
 concept may_hold_floats = finds_floats<void>(part_list<T>());
+
+/// Returns true if T has a part whose write() may differ from the bytes that its read() got, without telling the reader
+/// (byte_reader::foreign_flag()).
+template <class T, class... Enclosing, class... Parts>
+[[nodiscard]] constexpr bool finds_opaque_part(part_list<Parts...> /*parts*/) noexcept {
+    if constexpr ((std::is_same_v<T, Enclosing> || ...) || is_canonical<T>()) {
+        return false;
+    } else if constexpr (sizeof...(Parts) == 0 || has_byte_members<T>) {
+        return !std::is_same_v<T, std::tuple<>>;
+    } else {
+        return (finds_opaque_part<std::remove_cvref_t<Parts>, T, Enclosing...>(
+                    compared_parts<std::remove_cvref_t<Parts>>()) ||
+                ...);
+    }
+}
+
+template <class T>
+concept has_opaque_part = finds_opaque_part<T>(compared_parts<T>());
 
 /// Returns function(), which compares or hashes values of type T. The result is the same in each floating-point mode.
 template <class T, class Function>
@@ -505,6 +621,12 @@ struct value_bytes<Set> {
             return *values.insert(values.end(), std::move(key));
         });
     }
+
+    static void skip(byte_reader& in) {
+        for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
+            detail::skip_value<key_type>(in);
+        }
+    }
 };
 
 template <detail::keyed_container Map>
@@ -527,6 +649,13 @@ struct value_bytes<Map> {
                 .emplace_hint(values.end(), std::move(key), read_value<typename Map::mapped_type>(in))
                 ->first;
         });
+    }
+
+    static void skip(byte_reader& in) {
+        for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
+            detail::skip_value<key_type>(in);
+            detail::skip_value<typename Map::mapped_type>(in);
+        }
     }
 };
 
@@ -588,16 +717,57 @@ template <class T>
     return out.take();
 }
 
+template <class T>
+inline constexpr bool is_list = false;
+
+template <class T>
+inline constexpr bool is_list<std::vector<T>> = true;
+
+template <class T, std::size_t Size>
+inline constexpr bool is_list<std::array<T, Size>> = true;
+
+template <class T>
+inline constexpr bool is_optional = false;
+
+template <class T>
+inline constexpr bool is_optional<std::optional<T>> = true;
+
+/// Returns own_bytes(a) == own_bytes(b). Encodes only the parts whose structure is unknown.
+template <class T>
+[[nodiscard]] bool same_bytes(const T& a, const T& b) {
+    if constexpr (std::floating_point<T>) {
+        return value_bytes<T>::canonical(a) == value_bytes<T>::canonical(b);
+    } else if constexpr (std::is_scalar_v<T> || std::same_as<T, std::string>) {
+        return a == b;
+    } else if constexpr (memberwise_struct<T>) {
+        return value_bytes<T>::equal_at_end(a, b) == value_bytes<T>::member_count();
+    } else if constexpr (is_list<T>) {
+        using element = typename T::value_type;
+        if constexpr (fixed_number<element>) {
+            if (a.size() == b.size() &&
+                (a.empty() || std::memcmp(a.data(), b.data(), a.size() * sizeof(element)) == 0)) {
+                return true;
+            }
+        }
+        return std::equal(a.begin(), a.end(), b.begin(), b.end(),
+                          [](const element& x, const element& y) { return detail::same_bytes(x, y); });
+    } else if constexpr (is_optional<T>) {
+        return a && b ? detail::same_bytes(*a, *b) : !a == !b;
+    } else if constexpr (keyed_container<T>) {
+        return a.size() == b.size() && (a.empty() || own_bytes(a) == own_bytes(b));
+    } else {
+        return own_bytes(a) == own_bytes(b);
+    }
+}
+
 /// Like ==, but compares bytes if there is no such operator, or if it may compare floating-point numbers. So NaN is the
 /// same as itself, and no subnormal number is the same as zero.
 template <class T>
 [[nodiscard]] bool same_value(const T& a, const T& b) {
     if constexpr (!byte_value<T>) {
         return a == b;
-    } else if constexpr (std::floating_point<T>) {
-        return value_bytes<T>::canonical(a) == value_bytes<T>::canonical(b);
     } else if constexpr (may_hold_floats<T> || !std::equality_comparable<T>) {
-        return own_bytes(a) == own_bytes(b);
+        return detail::same_bytes(a, b);
     } else {
         return a == b;
     }

@@ -134,6 +134,10 @@ public:
         return parse(in.read_raw(in.read_count(1, "bytes")), at);
     }
 
+    static void skip_encoding(byte_reader& in, std::type_identity<encoded> /*own*/) {
+        static_cast<void>(in.read_string());
+    }
+
 private:
     struct alignas(32) block {
         std::array<std::byte, 32> bytes;

@@ -35,39 +35,52 @@ struct digest_of : std::type_identity<T> {};
 template <decomposable T>
 struct digest_of<T> : std::type_identity<typename T::digest_type> {};
 
-/// The plain form (plain_form.hpp) of an expiring<T>. Its deadline is either unset, or the initial `never`.
+/// The plain form (plain_form.hpp) of an expiring<T>.
 template <class T>
 struct plain_expiring {
     [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
         if (!value.read(in)) {
             return false;
         }
-        // Both an unset deadline and the entry of the initial one are two zeros.
-        return (in.remaining() == 2 || deadline.read(in)) && in.read_varint() == 0 && in.read_varint() == 0;
+        // Most deltas end with two zeros, which is a bottom deadline.
+        return in.remaining() == 2 ? (in.read_byte() | in.read_byte()) == 0 : deadline.read(in);
     }
 
-    [[nodiscard]] bool sets_deadline() const noexcept { return deadline.last != 0; }
+    void check() const { check_plain(value); }
+
+    [[nodiscard]] plain_facts facts() const noexcept {
+        plain_facts found = facts_of(value);
+        found.deadline = deadline.latest();
+        found.has_garbage = found.has_garbage || deadline.has_garbage();
+        found.has_renewal = deadline.has_renewal();
+        found.is_simple = found.is_simple && found.deadline == no_expiry &&
+                          deadline.all.entries().size() <= 1 && !found.has_garbage && !found.has_renewal;
+        return found;
+    }
 
     [[nodiscard]] bool join(plain_expiring& delta) {
-        return !delta.sets_deadline() && value.join(delta.value);
+        if (delta.deadline.is_bottom()) [[likely]] {
+            return value.join(delta.value);
+        }
+        if (deadline.has_only_spares()) {
+            return false; // see expiring::join_plain()
+        }
+        deadline.join(delta.deadline);
+        return value.join(delta.value);
     }
 
     void write(byte_writer& out) const {
         value.write(out);
-        if (!sets_deadline()) {
-            return deadlines::write_bottom(out);
-        }
         deadline.write(out);
-        deadline_entry().write(out);
     }
 
     void write_content(byte_writer& out) const {
         value.write_content(out);
-        out.write_varint(no_expiry);
+        out.write_varint(deadline.latest());
     }
 
     typename T::plain_form value;
-    plain_dots deadline;
+    plain_deadlines deadline;
 };
 
 } // namespace detail
@@ -137,6 +150,25 @@ public:
 
     /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
     expiring expire_at(const replica_id& here, std::uint64_t time);
+
+    /// Like the function above, but joins the change into a delta.
+    void renew(const replica_id& here, std::uint64_t time, expiring& delta) {
+        deadline_.renew(here, time, delta.deadline_);
+    }
+
+    void renew(const replica_id& here, std::uint64_t time, detail::plain_deadlines& delta) {
+        deadline_.renew(here, time, delta);
+    }
+
+    /// Like update_existing() with a write to a register, but records the change in the two parts of a plain delta.
+    template <class Write>
+    void write_plainly(const replica_id& here, detail::plain_writes& writes, detail::plain_deadlines& spares,
+                       Write&& written) {
+        value_.write_plainly(here, writes, std::forward<Write>(written));
+        if (deadline() != never) [[unlikely]] {
+            deadline_.leave_spare(here, spares);
+        }
+    }
 
     // --- The requirements of gc.hpp.
 
@@ -210,11 +242,19 @@ public:
 
     void join(const expiring& theirs);
 
-    /// The form looks for the end of the bytes, so it cannot be nested.
+    /// The form looks for the end of the bytes, so it cannot be nested. A deadline for a state that has none is not
+    /// joined, since a store must count it if it is a late renewal.
     [[nodiscard]] bool join_plain(plain_form& delta)
         requires(detail::has_plain_form<T> && !requires { T::never; })
     {
-        return !delta.sets_deadline() && value_.join_plain(delta.value);
+        if (delta.deadline.is_bottom()) [[likely]] {
+            return value_.join_plain(delta.value);
+        }
+        if (deadline_.has_only_spares() || !value_.join_plain(delta.value)) {
+            return false;
+        }
+        deadline_.join(delta.deadline);
+        return true;
     }
 
     [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {

@@ -8,8 +8,9 @@
 // built-in registers, maps, logs and sequences keep their values in this way, and declare `keeps_values`. Use
 // kept<Value> for the values in a CRDT of your own, or value_slot<Value> in a template.
 //
-// Reading costs one more encoding of the value. The bytes are stored only if they differ from that encoding. Const
-// members change nothing, so several threads may call them.
+// The bytes are stored only if they differ from this release's own encoding of the value. A memberwise struct shows that
+// while it is read; a class with its own read() is encoded again to find out. Const members change nothing, so several
+// threads may call them.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -75,18 +76,25 @@ public:
 
     void write(byte_writer& out) const { bytes_.write(out, value_); }
 
-    [[nodiscard]] static kept read(byte_reader& in) {
-        detail::writer_bytes<Value> bytes;
-        kept made(bytes.read(in));
-        made.bytes_ = std::move(bytes);
-        return made;
+    [[nodiscard]] static kept read(byte_reader& in) { return kept(reading{in}); }
+
+    static void skip_encoding(byte_reader& in, std::type_identity<kept> /*own*/) {
+        byte_reader ahead = in.skipping_unknown_members();
+        detail::skip_value<Value>(ahead);
+        static_cast<void>(in.read_raw(ahead.position() - in.position()));
     }
 
 private:
     friend detail::writer_bytes<Value>;
 
-    Value value_;
+    struct reading {
+        byte_reader& in;
+    };
+
+    explicit kept(reading from) : value_(bytes_.read(from.in)) {}
+
     [[no_unique_address]] detail::writer_bytes<Value> bytes_;
+    Value value_;
 };
 
 /// The form in which a CRDT holds a value. A type such as a number or a string has nothing to keep, and is held as it
@@ -100,14 +108,10 @@ template <class Value>
     return slot; // NOLINT(bugprone-return-const-ref-from-parameter)
 }
 
-/// Like kept::update(), for any slot. If `edit` throws, the slot may have changed.
+/// Like kept::update(), for any slot. After an exception, the caller must discard the slot.
 template <class Value, std::invocable<Value&> Edit>
 void update_slot(value_slot<Value>& slot, Edit&& edit) {
-    if constexpr (canonical_value<Value>) {
-        std::forward<Edit>(edit)(slot);
-    } else {
-        slot.update(std::forward<Edit>(edit));
-    }
+    detail::writer_bytes<Value>::update_slot(slot, std::forward<Edit>(edit));
 }
 
 } // namespace phoenix::crdt

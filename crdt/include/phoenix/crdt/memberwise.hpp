@@ -6,7 +6,7 @@
 //       int workers = 4;
 //   };
 //
-// The struct must be an aggregate without base classes or arrays, and all its members must be serializable.
+// The struct must be an aggregate without base classes or C arrays, and all its members must be serializable.
 // This header also makes std::chrono's durations, time points and dates serializable.
 //
 // A later release may append members. Members that the bytes lack get their defaults. Members that the reader does not
@@ -21,12 +21,13 @@
 
 #include <boost/pfr/core.hpp>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <string>
+#include <tuple>
 #include <type_traits>
-#include <vector>
+#include <utility>
 
 namespace phoenix::crdt {
 
@@ -100,18 +101,12 @@ template <detail::memberwise_struct T>
 struct value_bytes<T> {
     static void write(byte_writer& out, const T& value) {
         out.write_varint(member_count());
-        std::size_t index = 0;
-        std::size_t defaults = 0;
         out.write_frame([&] {
-            for_each_member(value, [&](const auto& member) {
-                const std::size_t start = out.size();
-                write_value(out, member);
-                const bool is_default =
-                    out.marks_defaults() && std::ranges::equal(out.since(start), default_bytes()[index++]);
-                defaults = is_default ? defaults + 1 : 0;
+            for_each_member(value, [&]<class Member>(const Member& member) __attribute__((always_inline)) {
+                value_bytes<Member>::write(out, member);
             });
         });
-        out.write_varint(defaults);
+        out.write_varint(out.marks_defaults() ? equal_at_end(value, initial()) : 0);
     }
 
     static T read(byte_reader& in) {
@@ -120,19 +115,48 @@ struct value_bytes<T> {
         const std::uint64_t defaults = in.read_varint(found, "a number of default members");
         T made{};
         std::uint64_t index = 0;
-        for_each_member(made, [&]<class Member>(Member& member) {
-            if (index++ < found) {
-                member = read_value<Member>(members);
+        // For a number, a call would cost as much as the work.
+        for_each_member(made, [&]<class Member>(Member& member) __attribute__((always_inline)) {
+            if (index++ >= found) {
+                return;
+            }
+            if constexpr (std::same_as<Member, std::string>) {
+                member.assign(members.read_string());
+            } else {
+                member = value_bytes<Member>::read(members);
             }
         });
         members.finish_struct(member_count(), found, defaults);
+        if (bool* const is_foreign = in.foreign_flag()) {
+            *is_foreign = *is_foreign || found != member_count() || defaults != equal_at_end(made, initial());
+        }
         return made;
+    }
+
+    static void skip(byte_reader& in) {
+        static_cast<void>(in.read_varint());
+        static_cast<void>(in.read_string());
+        static_cast<void>(in.read_varint());
+    }
+
+    /// Returns the number of members at the end that have the same encoding in both structs.
+    [[nodiscard]] static std::size_t equal_at_end(const T& a, const T& b) {
+        return [&]<std::size_t... Index>(std::index_sequence<Index...>) {
+            [[maybe_unused]] const auto first = boost::pfr::structure_tie(a);
+            [[maybe_unused]] const auto second = boost::pfr::structure_tie(b);
+            constexpr std::size_t size = sizeof...(Index);
+            std::size_t count = 0;
+            static_cast<void>((... && (is_same_member(std::get<size - 1 - Index>(first),
+                                                      std::get<size - 1 - Index>(second)) &&
+                                       ++count > 0)));
+            return count;
+        }(std::make_index_sequence<member_count()>());
     }
 
     [[nodiscard]] static constexpr std::size_t member_count() noexcept { return boost::pfr::tuple_size_v<T>; }
 
     static void for_each_member(auto& value, auto visit) {
-        boost::pfr::for_each_field(value, [&]<class Member>(Member& member) {
+        boost::pfr::for_each_field(value, [&]<class Member>(Member& member) __attribute__((always_inline)) {
             if constexpr (byte_value<std::remove_const_t<Member>>) {
                 visit(member);
             } else {
@@ -142,16 +166,19 @@ struct value_bytes<T> {
     }
 
 private:
-    /// The encodings of the members of T{}. They are never destroyed, since a node may outlive main().
-    [[nodiscard]] static const std::vector<std::vector<std::byte>>& default_bytes() {
-        static const auto* const all = [] {
-            std::vector<std::vector<std::byte>> members;
-            const T initial{};
-            for_each_member(initial,
-                            [&](const auto& member) { members.push_back(detail::own_bytes(member)); });
-            return new auto(std::move(members));
-        }();
-        return *all;
+    /// The result is never destroyed, since a node may outlive main().
+    [[nodiscard]] static const T& initial() {
+        static const T* const made = new T(T{});
+        return *made;
+    }
+
+    /// for_each_member() refuses a member that cannot be encoded, and a second error would bury its advice.
+    template <class Member>
+    [[nodiscard]] static bool is_same_member(const Member& a, const Member& b) {
+        if constexpr (byte_value<Member>) {
+            return detail::same_bytes(a, b);
+        }
+        return false;
     }
 
     template <class Member>

@@ -289,15 +289,15 @@ public:
 
     [[nodiscard]] static record read(byte_reader& in) {
         record made;
-        for (detail::encoded_field& each : detail::read_fields(in)) {
-            if (each.position >= types::size) {
-                made.unknown_.add(each.position, detail::unread_text(each.state));
+        detail::field_reader states(in);
+        bool has_state = states.next();
+        over_each([&]<std::size_t Index>(auto field) {
+            for (; has_state && states.position() == Index; has_state = states.next()) {
+                join_encoded(made.fields_.*field.member, states.state());
             }
-            over_each([&]<std::size_t Index>(auto field) {
-                if (each.position == Index) {
-                    join_encoded(made.fields_.*field.member, each.state);
-                }
-            });
+        });
+        for (; has_state; has_state = states.next()) {
+            made.unknown_.add(states.position(), detail::unread_text(states.state()));
         }
         return made;
     }

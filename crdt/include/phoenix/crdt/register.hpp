@@ -22,6 +22,7 @@
 
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
+#include <phoenix/crdt/detail/plain_causal.hpp>
 #include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/detail/siblings.hpp>
@@ -45,8 +46,6 @@
 #include <variant>
 
 namespace phoenix::crdt {
-
-class shared_string;
 
 namespace detail {
 
@@ -75,51 +74,43 @@ struct stamped {
     return size <= text.capacity() && text.capacity() <= size + size / 4 + 16;
 }
 
-/// The plain form (plain_form.hpp) of a register. plain_dots describes `Fields`.
-template <class Value, std::uint64_t Fields = 0>
+/// The plain form (plain_form.hpp) of a register.
+template <class Value>
 struct plain_register {
-    static constexpr bool is_text = std::same_as<Value, std::string> || std::same_as<Value, shared_string>;
+    static constexpr value_skipper skip = &skip_value<value_slot<Value>>;
 
-    [[nodiscard, gnu::always_inline]] bool read(byte_reader& in) {
-        if (!dots.read(in, Fields)) {
-            return false;
+    [[nodiscard]] bool read(byte_reader& in) { return read_writes(in, skip, writes); }
+
+    void check() const {
+        // Any bytes make a string.
+        if constexpr (!std::same_as<Value, std::string>) {
+            for (const plain_writes::entry& each : writes.entries()) {
+                // Only a kept value preserves unknown members.
+                byte_reader in(each.value,
+                               canonical_value<Value> ? unknown_members::refuse : unknown_members::skip);
+                static_cast<void>(timestamp::read(in));
+                static_cast<void>(read_value<Value>(in));
+            }
         }
-        time = timestamp::read(in);
-        if constexpr (is_text) {
-            value = in.read_string();
-        } else {
-            value = read_value<value_slot<Value>>(in);
-        }
+    }
+
+    [[nodiscard]] plain_facts facts() const noexcept {
+        const bool is_simple = writes.entries().size() == 1 && writes.context().ranges().size() == 1;
+        return {.is_removed = writes.entries().empty(),
+                .has_garbage = !is_simple && writes.has_garbage(),
+                .is_simple = is_simple};
+    }
+
+    [[nodiscard]] bool join(const plain_register& delta) {
+        writes.join(delta.writes);
         return true;
     }
 
-    [[nodiscard]] bool join(plain_register& delta) {
-        if (!delta.dots.replaces(dots.writer, dots.last)) {
-            return false;
-        }
-        dots = {dots.writer, std::min(dots.first, delta.dots.first), delta.dots.last};
-        time = delta.time;
-        value = std::move(delta.value);
-        return true;
-    }
+    void write(byte_writer& out) const { write_writes(out, writes); }
 
-    void write(byte_writer& out) const { write_with(out, dots); }
+    void write_content(byte_writer& out) const { write_live_writes(out, writes); }
 
-    void write_content(byte_writer& out) const { write_with(out, dots.live()); }
-
-    void write_with(byte_writer& out, const plain_dots& written) const {
-        written.write(out, Fields);
-        time.write(out);
-        if constexpr (is_text) {
-            out.write_string(value);
-        } else {
-            write_value(out, value);
-        }
-    }
-
-    plain_dots dots;
-    timestamp time;
-    std::conditional_t<is_text, std::string_view, value_slot<Value>> value{};
+    plain_writes writes;
 };
 
 } // namespace detail
@@ -210,8 +201,56 @@ public:
     };
 
     /// See causal::join_register().
-    template <std::uint64_t Fields>
-    [[nodiscard]] bool join_register(detail::plain_register<Value, Fields>& delta, causal_context& context) {
+    [[nodiscard]] bool join_register(detail::plain_register<Value>& delta, causal_context& context) {
+        const auto writes = delta.writes.entries();
+        if (writes.size() > 1) {
+            return false;
+        }
+        if (writes.empty()) {
+            // Nothing calls the function.
+            this->inner_.join_plain(context, delta.writes,
+                                    [](const auto&) { return detail::stamped<Value>(); });
+            return true;
+        }
+        byte_reader in(writes.front().value);
+        const timestamp time = timestamp::read(in);
+        entry* const only = this->inner_.only();
+        if constexpr (std::same_as<Value, std::string>) {
+            byte_reader ahead = in;
+            if (const std::string_view text = ahead.read_string();
+                only != nullptr && detail::fits_in_place(only->value.value, text.size()) &&
+                take_next_dot(*only, delta.writes, context)) {
+                only->value.time = time;
+                only->value.value = text;
+                return true;
+            }
+        }
+        detail::stamped<Value> written{time, read_value<value_slot<Value>>(in)};
+        if (only != nullptr && take_next_dot(*only, delta.writes, context)) {
+            only->value = std::move(written);
+        } else {
+            this->inner_.join_plain(context, delta.writes,
+                                    [&](const auto&) -> auto&& { return std::move(written); });
+        }
+        return true;
+    }
+
+    /// See causal::write_plainly(). The delta gets an empty payload.
+    void write_plainly(causal_context& context, const replica_id& here, detail::plain_writes& delta,
+                       detail::stamped<Value>&& written) {
+        this->inner_.replace_if(context, here, delta, [](const dot&, const auto&) { return true; },
+                                std::move(written), {});
+    }
+
+    /// Writes the payload of a plain_writes. Precondition: there is one value.
+    void write_payload(byte_writer& out) const {
+        PHOENIX_ASSERT(size() == 1, "a register has no other value than its pending one", size());
+        this->inner_.begin()->value.write(out);
+    }
+
+    /// See causal::join_register(). This is for a register in a composite. `Form` has the members `dots`, `time` and `value`.
+    template <class Form>
+    [[nodiscard]] bool join_register(Form& delta, causal_context& context) {
         entry* const only = this->inner_.only();
         if (only == nullptr) {
             return false;
@@ -221,13 +260,7 @@ public:
             !delta.dots.replaces(context.replica(slot), only->under.counter())) {
             return false;
         }
-        if constexpr (!std::same_as<Value, std::string>) {
-            only->value.value = value_slot<Value>(std::move(delta.value));
-        } else if (detail::fits_in_place(only->value.value, delta.value.size())) {
-            only->value.value = delta.value;
-        } else {
-            std::string(delta.value).swap(only->value.value);
-        }
+        only->value.value = std::move(delta.value);
         only->value.time = delta.time;
         only->under = {slot, delta.dots.last};
         // The intervals overlap, so this needs no memory, and cannot fail after the value has changed.
@@ -259,6 +292,23 @@ public:
     }
 
 private:
+    /// Gives `only` the dot of the delta's only write, if that is the next one of the same writer. This is the usual
+    /// case of dot_fun::join_plain(). Otherwise, returns false.
+    [[nodiscard]] static bool take_next_dot(entry& only, const detail::plain_writes& delta,
+                                            causal_context& context) {
+        const detail::replica_slot slot = only.under.slot();
+        const std::uint64_t previous = only.under.counter();
+        const auto ranges = delta.context().ranges();
+        const std::uint64_t next = delta.entries().front().by.counter;
+        if (ranges.size() != 1 || ranges.front().dots.first > previous || next <= previous ||
+            previous != context.known(slot).max() || ranges.front().replica != context.replica(slot)) {
+            return false;
+        }
+        context.insert(slot, ranges.front().dots);
+        only.under = {slot, next};
+        return true;
+    }
+
     [[nodiscard]] const entry* visible(const causal_context& context) const {
         const entry* winner = nullptr;
         for (const entry& each : this->inner_) {
@@ -301,11 +351,18 @@ public:
     /// members stay: see kept::update().
     template <std::invocable<Value&> Edit>
     void update(Edit&& edit, const timestamp& time) {
-        const entry* const found = mine_.visible(edit_.context());
-        value_slot<Value> next = found != nullptr ? found->value.value : value_slot<Value>();
+        value_slot<Value> next = slot();
         update_slot<Value>(next, std::forward<Edit>(edit));
-        replace_all({time, std::move(next)});
+        set_slot(std::move(next), time);
     }
+
+    /// The first and the last step of update().
+    [[nodiscard]] value_slot<Value> slot() const {
+        const entry* const found = mine_.visible(edit_.context());
+        return found != nullptr ? found->value.value : value_slot<Value>();
+    }
+
+    void set_slot(value_slot<Value>&& next, const timestamp& time) { replace_all({time, std::move(next)}); }
 
     /// Like set(), but a value that equals a sibling keeps the unknown members of that sibling.
     void resolve(Value value, const timestamp& time) {

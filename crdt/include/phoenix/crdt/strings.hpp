@@ -21,6 +21,7 @@
 #include <cstring>
 #include <functional>
 #include <string_view>
+#include <type_traits>
 
 namespace phoenix::crdt {
 
@@ -116,6 +117,10 @@ public:
     void write(byte_writer& out) const { out.write_string(*this); }
 
     [[nodiscard]] static short_string read(byte_reader& in) { return short_string(in.read_string()); }
+
+    static void skip_encoding(byte_reader& in, std::type_identity<short_string> /*own*/) {
+        static_cast<void>(in.read_string());
+    }
 
 private:
     /// Stored in place of the size if the string is long.
@@ -218,6 +223,10 @@ public:
             return read_from_rope(in);
         }
         return shared_string(in.read_string());
+    }
+
+    static void skip_encoding(byte_reader& in, std::type_identity<shared_string> /*own*/) {
+        static_cast<void>(in.read_string());
     }
 
 private:

@@ -20,6 +20,7 @@
 // asio/asio_driver.hpp. The library raises no SIGPIPE, and installs signal handlers only in until_signal().
 #pragma once
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/detail/branch.hpp>
 #include <phoenix/net/detail/post_queue.hpp>
 #include <phoenix/net/detail/strand_list.hpp>
@@ -250,6 +251,9 @@ public:
     void release_memory() noexcept;
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
+
+    /// The time for background work in each turn: see background.hpp.
+    [[nodiscard]] background_budget& background() noexcept { return background_; }
 
     /// Describes each task that has started and not ended: what it awaits, and its coroutines, innermost first, with
     /// the lines of their pending co_await. Equal stacks are counted, and the most frequent comes first. The text is
@@ -549,6 +553,7 @@ private:
     monotonic_time now_{};
     timer_queue timers_;
     loop_statistics statistics_;
+    background_budget background_{*this};
     // Null unless turns are measured. `turn_began_` is the thread's CPU time at the beginning of this turn.
     histogram* turn_times_ = nullptr;
     nanoseconds turn_began_{0};

@@ -132,7 +132,8 @@ public:
     /// Rejected if no other member can vote, or if only this one keeps its objects on disk, even if that comes about
     /// during the call; the node then accepts writes again. If the outcome is unknown, the node still refuses writes
     /// and goes on leaving; call again to wait. A node that has left joins again if it restarts with an empty
-    /// directory. With its old objects, it is banned.
+    /// directory. With its old objects, it is banned. The value is 0 if the members shut the node out before it got the
+    /// new list.
     [[nodiscard]] net::task<result<std::uint64_t>> leave(net::nanoseconds timeout = default_timeout);
 
     /// Takes an unreachable node off the list, so that the others no longer wait for it. It is banned; see

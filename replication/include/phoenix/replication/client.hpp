@@ -138,9 +138,9 @@ public:
     [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
                                                 std::function<void()> on_loaded = {}) {
         type_registry::declare_opened<T>();
-        return detail::watch_prefix<stored_type<T>>(changes(), objects().types().at<stored_type<T>>(),
-                                                    std::move(prefix), std::move(callback),
-                                                    std::move(on_loaded));
+        return detail::report(changes(), detail::events_of<stored_type<T>>(
+                                             objects().types().at<stored_type<T>>(), std::move(prefix), true,
+                                             std::move(callback), std::move(on_loaded)));
     }
 
     /// Like node::on_any_change(). A removed object is reported with an empty state.
@@ -225,8 +225,9 @@ public:
                 [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); },
                 std::move(on_loaded));
         } else {
-            return detail::watch_object<stored_type<T>>(owner_->changes(), *type_, key_, std::move(callback),
-                                                        std::move(on_loaded));
+            return detail::report(owner_->changes(),
+                                  detail::events_of<stored_type<T>>(*type_, key_, false, std::move(callback),
+                                                                    std::move(on_loaded)));
         }
     }
 

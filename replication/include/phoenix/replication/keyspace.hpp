@@ -18,6 +18,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/call_options.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/raw_keyspace.hpp>
@@ -299,11 +300,21 @@ public:
     /// level.
     template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<value_of<T>>> read(std::string key, call_options options = {}) {
-        const consistency_level wanted = detail::level_or_local(options);
-        const raw_options extras{.token = options.token};
-        auto found = co_await read_raw(type_of<T>(), std::move(key), wanted, options.timeout, extras);
-        value_of<T> content = decode_value<T>(found.value);
-        co_return result<value_of<T>>(std::move(found), std::move(content));
+        const object_type& type = type_of<T>();
+        result<value_of<T>> answer;
+        const direct_read direct = read_directly(type, key, options, [&answer](const stored_object& found) {
+            copy_value<T>(found, answer.value);
+        });
+        if (direct == direct_read::must_yield) {
+            co_await net::next_turn();
+        } else if (direct == direct_read::declined) {
+            const consistency_level wanted = detail::level_or_local(options);
+            const raw_options extras{.token = options.token};
+            auto found = co_await read_raw(type, std::move(key), wanted, options.timeout, extras);
+            answer.value = decode_value<T>(found.value);
+            static_cast<result<>&>(answer) = std::move(found);
+        }
+        co_return answer;
     }
 
     /// Like read(), but returns object::deadline(). Subtract node::cluster_time() to get the time to live.
@@ -391,6 +402,12 @@ public:
 private:
     friend class raw_keyspace;
     friend class detail::keyspace_clients;
+
+    enum class direct_read : std::uint8_t {
+        declined, ///< nothing was done: the read needs read_raw()
+        done,
+        must_yield, ///< done, but the caller has used up its turn
+    };
 
     /// The default types (types.hpp) need no registration. The program names all others itself.
     template <class T>
@@ -485,9 +502,11 @@ private:
     }
 
     /// Calls change(state, delta) with a new delta, which shows whether an exception has come before the first change.
+    /// Returns true if the delta is not bottom.
     template <class T, class Change>
-    static void change_or_refuse(object<T>& target, const Change& change) {
+    [[nodiscard]] static bool change_or_refuse(object<T>& target, const Change& change) {
         std::exception_ptr failure;
+        bool has_changed = false;
         target.shrink(detail::exact_change{[&](value_of<T>& state, const crdt::replica_id& /*self*/) {
             value_of<T> delta;
             try {
@@ -501,11 +520,13 @@ private:
             } catch (...) {
                 failure = std::current_exception();
             }
+            has_changed = !crdt::is_bottom(delta);
             return delta;
         }});
         if (failure) {
             std::rethrow_exception(failure);
         }
+        return has_changed;
     }
 
     /// body(objects, state, delta, argument, value) makes the change, and stores the encoded Result in `value`.
@@ -525,21 +546,20 @@ private:
             object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
             bytes value;
-            change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
+            const bool has_changed = change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
                 body(input.objects, state, delta, argument, value);
             });
-            const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
                 if (input.lifetime) {
                     detail::apply_expiry(target, *input.lifetime, input.keeps_deadline);
                 }
             }
-            return operation_effect{has_own_delta, std::move(value)};
+            return operation_effect{!had_delta && has_changed, std::move(value)};
         }));
     }
 
     template <class T>
-    [[nodiscard]] static value_of<T> decode_value(const bytes& state) {
+    [[nodiscard]] static value_of<T> decode_value(std::span<const std::byte> state) {
         if (state.empty()) {
             return value_of<T>();
         }
@@ -547,6 +567,18 @@ private:
             return crdt::decode<stored_type<T>>(state).value();
         } else {
             return crdt::decode<T>(state);
+        }
+    }
+
+    /// Leaves a packed object packed, since reads of a large store would otherwise churn its working set.
+    template <class T>
+    static void copy_value(const stored_object& found, value_of<T>& value) {
+        if (stored_object::state_buffer room; found.is_packed()) {
+            value = decode_value<T>(found.encoded_state(room));
+        } else if constexpr (expirable<stored_type<T>>) {
+            value = typed_object<stored_type<T>>::from(found).state().value();
+        } else {
+            value = typed_object<T>::from(found).state();
         }
     }
 
@@ -559,17 +591,17 @@ private:
                 [notify = std::move(callback)](const value_of<T>& now,
                                                const change_event<value_of<T>>&) mutable { notify(now); });
         } else {
-            request.type = &type_of<T>();
-            request.wants_expiry = true;
-            request.snapshot = &replication::detail::snapshot_of<stored>;
-            return replication::detail::event_subscriber<stored>::make(
-                std::move(callback), [&, this](auto guarded) {
-                    return this->follow(std::move(request),
-                                        replication::detail::events_by_key<stored>(std::move(guarded)));
-                });
+            return follow(replication::detail::events_of<stored>(type_of<T>(), std::move(request.key),
+                                                                 request.is_prefix, std::move(callback),
+                                                                 std::move(request.on_loaded)),
+                          nullptr);
         }
     }
 
+    /// Answers a read from this node's copy, if that needs no waiting. Calls `copy` unless the object is absent or
+    /// has expired.
+    [[nodiscard]] direct_read read_directly(const object_type& type, std::string_view key,
+                                            const call_options& options, const detail::value_copier& copy);
     void add_deadline_setter(detail::deadline_setter setter);
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;

@@ -250,12 +250,13 @@ public:
 
     /// Calls callback(value, change_event) for the objects of type T whose keys begin with `prefix`: first with
     /// change_kind::added for each present object, and then like object::on_change(). Calls `on_loaded`, if given, once
-    /// the present objects have all been reported. The subscription keeps a copy of the objects. Throws like open().
+    /// the present objects have all been reported. Throws like open().
     template <detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
                                                 std::function<void()> on_loaded = {}) {
-        return detail::watch_prefix<stored_type<T>>(changes_, type_of<T>(), std::move(prefix),
-                                                    std::move(callback), std::move(on_loaded));
+        return detail::report(changes_,
+                              detail::events_of<stored_type<T>>(type_of<T>(), std::move(prefix), true,
+                                                                std::move(callback), std::move(on_loaded)));
     }
 
     /// Calls `callback` for every object of any type that expires or changes from now on. An object that the node has

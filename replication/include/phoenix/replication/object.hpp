@@ -139,17 +139,36 @@ public:
             static_assert(takes_editor, "update() expects a function that takes an editor by value, "
                                         "as in [](auto hits) { hits.increment(); }");
         } else if constexpr (expirable<T>) {
-            update_expiring([&](auto& value, auto& delta) {
-                if constexpr (returns_delta) {
-                    if constexpr (!requires { std::remove_cvref_t<Change>::is_exact; }) {
-                        store_->note_pending_state<T>();
+            if constexpr (!returns_delta && plain_register_state<T> && requires {
+                              requires std::constructible_from<typename value_type::timed_editor,
+                                                               value_place&>;
+                          }) {
+                if (store_->allows_plain_changes(key_)) [[likely]] {
+                    value_place place{*store_, *type_, key_, index_, store_->wall_time()};
+                    try {
+                        static_cast<void>(
+                            std::forward<Change>(change)(typename value_type::timed_editor(place)));
+                    } catch (...) {
+                        // As with any editor, the calls before an exception take effect.
+                        store_->template clear_value<T>(place);
+                        throw;
                     }
-                    delta.join(std::forward<Change>(change)(value, store_->self()));
-                } else {
-                    detail::edit_with_clock(*store_, value, store_->self(), delta,
-                                            std::forward<Change>(change));
+                    return store_->template clear_value<T>(place);
                 }
-            });
+            }
+            check_time();
+            store_->template change_expiring<T>(
+                *type_, key_, index_, std::nullopt, [&](auto& value, auto& delta) {
+                    if constexpr (returns_delta) {
+                        if constexpr (!requires { std::remove_cvref_t<Change>::is_exact; }) {
+                            store_->note_pending_state<T>();
+                        }
+                        delta.join(std::forward<Change>(change)(value, store_->self()));
+                    } else {
+                        detail::edit_with_clock(*store_, value, store_->self(), delta,
+                                                std::forward<Change>(change));
+                    }
+                });
         } else if constexpr (returns_delta) {
             store().template change<T>(key_, std::forward<Change>(change));
         } else {
@@ -208,7 +227,7 @@ public:
         if (found == nullptr || found->is_removed()) {
             return false;
         }
-        const bool is_visible = !has_expired();
+        const bool is_visible = !has_expired(store_->wall_time());
         // An object that a provisional time hides could otherwise reappear.
         if (is_visible || store_->is_time_provisional()) {
             store_->remove(found->index());
@@ -219,22 +238,12 @@ public:
     /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. From then on, all
     /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
     /// details. Returns false, without any change, if the object is empty or has expired. Throws like update().
-    bool expire_at(std::uint64_t cluster_time) {
-        constexpr bool can_expire = expirable<T>;
-        static_assert(can_expire, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
-        if constexpr (can_expire) {
-            if (!state().exists(store_->wall_time())) {
-                return false;
-            }
-            store().expire_at(*type_, key_, cluster_time);
-        }
-        return true;
-    }
+    bool expire_at(std::uint64_t cluster_time) { return set_deadline(store_->wall_time(), cluster_time); }
 
     /// Like expire_at(), but relative to the current time.
     bool expire_after(std::chrono::microseconds time) {
-        return expire_at(store_->wall_time() +
-                         static_cast<std::uint64_t>(std::max<std::int64_t>(time.count(), 0)));
+        const std::uint64_t now = store_->wall_time();
+        return set_deadline(now, now + static_cast<std::uint64_t>(std::max<std::int64_t>(time.count(), 0)));
     }
 
     /// Removes the deadline. The result and the errors are those of expire_at().
@@ -242,15 +251,15 @@ public:
 
     /// Returns the cluster time at which the object expires; nothing if it has no deadline, is empty or has expired.
     [[nodiscard]] std::optional<std::uint64_t> deadline() const {
-        const T& all = state();
-        return all.exists(store_->wall_time()) && all.deadline() != T::never ? std::optional(all.deadline())
-                                                                             : std::nullopt;
+        const std::uint64_t time =
+            has_expired(store_->wall_time()) ? T::never : store_->find_object(*type_, key_)->deadline();
+        return time != T::never ? std::optional(time) : std::nullopt;
     }
 
     /// Calls callback(value) or callback(value, change_event): first with the present value, if there is one, and then
     /// after changes, local or remote, and at the deadline. Calls `on_loaded`, if given, once the present value has
-    /// been reported. Changes in quick succession share one call. With the second form, the subscription keeps a copy
-    /// of the object, and leaves out changes that readers cannot see.
+    /// been reported. Changes in quick succession share one call. The second form leaves out changes that
+    /// readers cannot see. Its subscribers share one diff, and one copy of the object unless that is a value or a counter.
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback, std::function<void()> on_loaded = {}) const {
         if constexpr (std::is_invocable_v<Callback&, decltype(read())>) {
@@ -263,8 +272,8 @@ public:
         } else if constexpr (constexpr bool takes_event =
                                  std::is_convertible_v<Callback, typename detail::event_source<T>::callback>;
                              takes_event) {
-            return detail::watch_object<T>(*changes_, *type_, key_, std::move(callback),
-                                           std::move(on_loaded));
+            return detail::report(*changes_, detail::events_of<T>(*type_, key_, false, std::move(callback),
+                                                                  std::move(on_loaded)));
         } else {
             static_assert(takes_event, "on_change() expects a copyable function that takes the "
                                        "value, as in [](const auto& value) { ... }");
@@ -304,9 +313,21 @@ private:
         }
     }
 
-    [[nodiscard]] bool has_expired() const {
+    bool set_deadline(std::uint64_t now, std::uint64_t cluster_time) {
+        constexpr bool can_expire = expirable<T>;
+        static_assert(can_expire, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
+        if (has_expired(now)) {
+            return false;
+        }
+        store_->expire_at(*type_, key_, cluster_time);
+        return true;
+    }
+
+    /// Also true if an object that can expire is empty. Leaves the object packed.
+    [[nodiscard]] bool has_expired([[maybe_unused]] std::uint64_t now) const {
         if constexpr (expirable<T>) {
-            return !state().exists(store_->wall_time());
+            const stored_object* const found = store().find_object(*type_, key_);
+            return found == nullptr || found->is_removed() || found->deadline() <= now;
         }
         return false;
     }
@@ -318,26 +339,6 @@ private:
                 store_->deadlines().check_start_anew(*found, found->deadline());
             }
         }
-    }
-
-    /// Calls update(value, delta) for the value of a crdt::expiring.
-    template <class Update>
-    void update_expiring(Update&& update) {
-        check_time();
-        store_->template change_object<T>(
-            *type_, key_, &index_, [&]([[maybe_unused]] unpacked_object& stored, T& all, T& pending) {
-                // Without a deadline, the time does not matter.
-                const std::uint64_t deadline = all.deadline();
-                const std::uint64_t now = deadline != UINT64_MAX ? store_->wall_time() : 0;
-                if constexpr (requires { all.start_anew(store_->self(), pending); }) {
-                    if (all.is_removed() || now >= deadline) {
-                        stored.start_anew(store_->self());
-                    }
-                    all.update_existing(store_->self(), pending, std::forward<Update>(update));
-                } else {
-                    all.update(store_->self(), now, pending, std::forward<Update>(update));
-                }
-            });
     }
 
     object_store* store_;

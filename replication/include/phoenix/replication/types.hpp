@@ -32,6 +32,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -165,19 +166,49 @@ public:
         timed_editor(typename content::editor editor, crdt::timestamp time) noexcept
             : editor_(editor), time_(time) {}
 
-        void set(Value next) { editor_.set(std::move(next), time_); }
+        /// Makes each write directly in the store, which need not unpack the object for that.
+        explicit timed_editor(value_place& place) : place_(&place), time_(place.store.stamp_at(place.now)) {}
+
+        void set([[maybe_unused]] Value next) {
+            // Otherwise, a check has refused the type, and a second error would bury its advice.
+            if constexpr (std::is_same_v<held, Value>) {
+                write({time_, std::move(next)});
+            }
+        }
 
         /// Writes the result of edit(Value&) on the value, or on Value() if there is none. Unlike set(), this keeps the
         /// members that only a later release knows: see crdt::kept::update().
         template <std::invocable<Value&> Edit>
         void update(Edit&& edit) {
-            editor_.update(std::forward<Edit>(edit), time_);
+            stamped next{time_,
+                         editor_ ? editor_->slot()
+                                 : place_->store.template copy_value<crdt::expiring<value>, held>(*place_)};
+            crdt::update_slot<held>(next.value, std::forward<Edit>(edit));
+            write(std::move(next));
         }
 
-        void clear() { editor_.clear(); }
+        void clear() {
+            if (editor_) {
+                return editor_->clear();
+            }
+            place_->is_cleared = true;
+        }
 
     private:
-        typename content::editor editor_;
+        using held = detail::valid_value<Value>;
+        using stamped = crdt::detail::stamped<held>;
+
+        void write(stamped&& next) {
+            if (editor_) {
+                return editor_->set_slot(std::move(next.value), next.time);
+            }
+            place_->store.template set_value<crdt::expiring<value>>(*place_, std::move(next));
+            place_->is_cleared = false;
+        }
+
+        /// Exactly one of these two is set.
+        std::optional<typename content::editor> editor_;
+        value_place* place_ = nullptr;
         crdt::timestamp time_;
     };
 

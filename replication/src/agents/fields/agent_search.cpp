@@ -1,5 +1,6 @@
 #include "agents/fields/agent_search.hpp"
 
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -55,7 +56,7 @@ net::task<result<key_page>> agent_search::run() {
     page.keys.reserve(ids_.size());
     while (!ids_.empty() && page.keys.size() < query_.limit) {
         page.keys.push_back(std::move(ids_.extract(ids_.begin()).value()));
-        if (budget_.spend(1)) {
+        if (slice_.spend(1)) {
             co_await net::next_turn();
         }
     }
@@ -81,7 +82,7 @@ net::task<> agent_search::offer_cell(std::string key, cell_scan* filter) {
     if (ids_.size() > query_.limit) {
         filter->before = *ids_.rbegin();
     }
-    if (budget_.spend(steps_per_id)) {
+    if (slice_.spend(steps_per_id)) {
         co_await net::next_turn();
     }
 }
@@ -107,7 +108,7 @@ net::task<> agent_search::find_in_slots(const field_definition* field) {
             offer(key);
         }
         from = key + '\0';
-        if (budget_.spend(steps_per_slot)) {
+        if (slice_.spend(steps_per_slot)) {
             co_await net::next_turn();
         }
     }

@@ -4,7 +4,7 @@
 // ones, which makes it independent of the order of the offers, and of duplicates among them.
 #pragma once
 
-#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/cell_home.hpp"
@@ -37,9 +37,6 @@ public:
     [[nodiscard]] net::task<result<key_page>> run();
 
 private:
-    /// A step is the look at one key.
-    static constexpr std::size_t steps_per_turn = 4096;
-
     [[nodiscard]] net::task<> find_in_store();
     [[nodiscard]] net::task<> offer_cell(std::string key, cell_scan* filter);
     [[nodiscard]] net::task<> find_in_slots(const field_definition* field);
@@ -56,7 +53,8 @@ private:
     const query query_;
     /// At most one more than the limit, to show whether another page follows.
     std::set<std::string, std::less<>> ids_;
-    net::turn_budget budget_{context_.loop, steps_per_turn};
+    /// A step is the look at one key.
+    net::background_slice slice_{context_.loop.background()};
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -86,7 +86,8 @@ void write_times::write(crdt::byte_writer& out) const {
 
 write_times write_times::read(crdt::byte_reader& in) {
     write_times made;
-    made.entries_ = crdt::detail::dotted_values<write_time>::read(in);
+    crdt::detail::assign_in_place(made.entries_,
+                                  [&] { return crdt::detail::dotted_values<write_time>::read(in); });
     return made;
 }
 

@@ -25,16 +25,16 @@ std::vector<node_id> field_base::replicas() const {
 }
 
 net::task<result<raft::operation_id>> field_base::remove(const call_options& options) {
-    return detail::keep_open(slot_, any_slot().remove(options));
+    return detail::keep_open(opened().slot, any_slot().remove(options));
 }
 
 net::task<result<bool>> field_base::expire_after(std::chrono::microseconds time,
                                                  const call_options& options) {
-    return detail::keep_open(slot_, any_slot().expire_after(time, options));
+    return detail::keep_open(opened().slot, any_slot().expire_after(time, options));
 }
 
 net::task<result<bool>> field_base::persist(const call_options& options) {
-    return detail::keep_open(slot_, any_slot().expire_after(std::nullopt, options));
+    return detail::keep_open(opened().slot, any_slot().expire_after(std::nullopt, options));
 }
 
 net::task<result<>> field_base::resolve(raft::operation_id which, const call_options& options) {

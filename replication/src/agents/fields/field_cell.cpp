@@ -30,8 +30,7 @@ const stored_object* field_cell::find_unchanged(const object_store& in) const no
                                                                                                : nullptr;
 }
 
-const stored_object* field_cell::object() const {
-    const object_store* const in = store();
+const stored_object* field_cell::object_in(const object_store* in) const {
     if (in == nullptr) {
         return is_fetched_ && fetched_->version.change != 0 ? fetched_->object.get() : nullptr;
     }
@@ -48,10 +47,9 @@ void field_cell::note(const object_store* in, const stored_object& found) {
     index_ = in != nullptr ? found.index() : no_index;
 }
 
-void field_cell::find() {
-    const object_store* const in = store();
+void field_cell::find(const object_store* in) {
     is_fetched_ = is_fetched_ && in == nullptr;
-    const stored_object* const found = in != nullptr ? in->find_object(*field_.stored, key()) : object();
+    const stored_object* const found = in != nullptr ? in->find_object(*field_.stored, key()) : object_in(in);
     if (found == nullptr) {
         index_ = no_index;
         summary_ = {never};
@@ -62,7 +60,7 @@ void field_cell::find() {
 
 void field_cell::refresh() {
     if (const object_store* const in = store(); in == nullptr || find_unchanged(*in) == nullptr) {
-        find();
+        find(in);
     }
 }
 
@@ -403,7 +401,7 @@ std::uint64_t field_cell::deadline_after_update(std::uint64_t now) const noexcep
 
 bool field_cell::apply(field_operation& change, write_time time, bool is_awaited) {
     object_store& in = checked_store();
-    const stored_object* const before = object();
+    const stored_object* const before = object_in(&in);
     const bool had_delta = is_awaited && before != nullptr && field_.cells->has_delta(*before);
     const std::uint64_t now = field_.declared.ttl() || summary_.deadline != never ? in.wall_time() : 0;
     const cell_change step{in, before, now, deadline_after_update(now), time};
@@ -420,7 +418,7 @@ bool field_cell::apply(field_operation& change, write_time time, bool is_awaited
     if (before != nullptr) {
         note(&in, *before);
     } else {
-        find();
+        find(&in);
     }
     return is_awaited && !had_delta && index_ != no_index && field_.cells->has_delta(*object());
 }

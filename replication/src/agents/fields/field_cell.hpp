@@ -65,7 +65,7 @@ public:
     void refresh();
 
     /// Returns the unpacked cell; null if there is none. Valid until the store changes or the caller is suspended.
-    [[nodiscard]] const stored_object* object() const;
+    [[nodiscard]] const stored_object* object() const { return object_in(store()); }
 
     /// False if the cell is missing, empty or expired.
     [[nodiscard]] bool has_value() const {
@@ -144,7 +144,9 @@ private:
     void raise(read_floor& floor) const;
     /// Returns the cell if it is at its last index, and has not changed.
     [[nodiscard]] const stored_object* find_unchanged(const object_store& in) const noexcept;
-    void find();
+    /// In both, `in` is the result of store().
+    [[nodiscard]] const stored_object* object_in(const object_store* in) const;
+    void find(const object_store* in);
     void note(const object_store* in, const stored_object& found);
     [[nodiscard]] std::uint64_t deadline_after_update(std::uint64_t now) const noexcept;
     [[nodiscard]] object_store& checked_store() const;

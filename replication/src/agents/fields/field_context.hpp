@@ -89,8 +89,8 @@ struct field_context {
     /// Returns the slot for a key, and creates it if the field is not open; null if the schema has no such field.
     std::function<std::shared_ptr<field_slot>(std::string_view key)> open = {};
 
-    /// The open fields, by key. A slot removes itself when it is closed.
-    std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
+    /// The open fields, by key. A slot removes itself when it is closed. The keys refer to the slots.
+    std::map<std::string_view, std::weak_ptr<field_slot>> slots = {};
     /// Reused for encoding values.
     crdt::byte_writer buffer = {};
     /// The numbers of updates, by tier and by outcome.

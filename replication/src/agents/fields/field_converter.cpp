@@ -1,7 +1,11 @@
 #include "agents/fields/field_converter.hpp"
 
+#include <phoenix/net/background.hpp>
+#include <phoenix/net/scope.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -9,7 +13,6 @@
 #include "agents/fields/raft_backend.hpp"
 #include "agents/fields/value_register.hpp"
 #include "base/failure.hpp"
-#include "base/yield_timed.hpp"
 
 #include <fmt/format.h>
 
@@ -24,7 +27,23 @@ namespace phoenix::replication::agents::detail {
 namespace {
 
 constexpr std::chrono::milliseconds conversion_interval(200);
-constexpr std::size_t conversions_per_turn = 128;
+constexpr std::size_t concurrent_conversions_max = 128;
+/// The steps of background work for looking at a key, and for starting its conversion.
+constexpr std::size_t steps_per_visit = 16;
+constexpr std::size_t steps_per_conversion = 100;
+
+/// Starts the tasks within the loop's time for background work, and waits for them.
+[[nodiscard]] net::task<> start_gradually(net::scope& children, std::vector<net::task<>>* conversions) {
+    net::loop& here = co_await net::this_loop();
+    net::background_slice slice(here.background());
+    for (net::task<>& each : *conversions) {
+        children.spawn(std::move(each));
+        if (slice.spend(steps_per_conversion)) {
+            co_await net::next_turn();
+        }
+    }
+    co_await children.join();
+}
 
 [[nodiscard]] bool has_previous_value(const value_register& stored, const value_rules& rules) {
     return std::ranges::any_of(stored.siblings(),
@@ -171,16 +190,15 @@ net::task<bool> field_converter::convert_shard(cell_home home, cell_version* che
 net::task<> field_converter::convert_keys(key_set keys, cell_version stable) {
     while (!keys.empty()) {
         std::vector<net::task<>> work;
-        while (!keys.empty() && work.size() < conversions_per_turn) {
+        while (!keys.empty() && work.size() < concurrent_conversions_max) {
             work.push_back(convert(keys.extract(keys.begin()).value(), stable));
         }
-        co_await net::when_all(std::move(work));
-        co_await yield_timed();
+        co_await net::with_scope(&start_gradually, &work);
     }
 }
 
 net::task<> field_converter::find_in_store(cell_home home, cell_version since, key_set* keys) {
-    std::size_t visited = 0;
+    net::background_slice slice(context_.loop.background());
     for (std::size_t index = 0;; ++index) {
         const object_store* const store = home.store();
         if (store == nullptr || store->self() != since.copy) {
@@ -198,8 +216,8 @@ net::task<> field_converter::find_in_store(cell_home home, cell_version since, k
         if (std::ranges::any_of(finalized_, holds) && is_outdated(object.key())) {
             keys->emplace(object.key());
         }
-        if (++visited % conversions_per_turn == 0) {
-            co_await yield_timed();
+        if (slice.spend(steps_per_visit)) {
+            co_await net::next_turn();
         }
     }
 }
@@ -211,7 +229,7 @@ net::task<> field_converter::find_in_group(key_set* keys) {
     }
     co_await or_throw(context_.group.catch_up());
     const auto& records = context_.agreed_copy.records();
-    std::size_t visited = 0;
+    net::background_slice slice(context_.loop.background());
     for (const field_definition* const field : finalized_) {
         const std::string prefix = field_slot::key_of(field->name, "");
         for (auto next = records.lower_bound(prefix);
@@ -220,8 +238,8 @@ net::task<> field_converter::find_in_group(key_set* keys) {
             if (is_outdated(key)) {
                 keys->insert(key);
             }
-            if (++visited % conversions_per_turn == 0) {
-                co_await yield_timed();
+            if (slice.spend(steps_per_visit)) {
+                co_await net::next_turn();
                 co_await or_throw(context_.group.catch_up(consistency_level::local));
             }
             next = records.lower_bound(key + '\0');

@@ -24,6 +24,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <new>
+#include <optional>
+#include <span>
 #include <system_error>
 #include <tuple>
 #include <utility>
@@ -90,8 +93,8 @@ field_service::field_service(net::loop& owner, object_store& store, change_feed&
 }
 
 field_service::~field_service() {
-    PHOENIX_ASSERT(context_.slots.empty(),
-                   "agents, and subscriptions to fields, are destroyed before their node",
+    PHOENIX_ASSERT(handles_ == 0 && context_.slots.empty(),
+                   "agents, and subscriptions to fields, are destroyed before their node", handles_,
                    context_.slots.size());
 }
 
@@ -146,15 +149,78 @@ net::task<> field_service::serve(net::scope& children, field_service* self) {
 
 // --- Slots.
 
-std::shared_ptr<field_slot> field_service::open_slot(replication::detail::cpp_type state, std::size_t index,
-                                                     std::string_view id) {
+class field_service::handle final : public agent_handle {
+public:
+    handle(field_service& owner, const schema::kind& kind, std::string_view id)
+        : agent_handle(kind.field_count), owner_(owner),
+          definitions_(owner.schema_.fields().subspan(kind.first_field, kind.field_count)), id_(id) {
+        if (std::ranges::any_of(
+                definitions_, [](const auto& each) { return each->declared.consistency() == tier::local; })) {
+            entry_ = owner_.local_handles_.emplace(
+                std::pair(std::string_view(id_), definitions_.back()->index), this);
+        }
+        ++owner_.handles_;
+    }
+
+    /// The base class releases the slots afterwards, so close() cannot pass them to this handle.
+    ~handle() override {
+        if (entry_) {
+            owner_.local_handles_.erase(*entry_);
+        }
+        --owner_.handles_;
+    }
+
+    /// Returns a handle on the agent of a local field; null if there is none.
+    [[nodiscard]] static handle* find(const field_service& owner, const field_slot& slot) noexcept {
+        const std::size_t index = slot.definition().index;
+        const auto next = owner.local_handles_.lower_bound({slot.agent(), index});
+        handle* const found = next != owner.local_handles_.end() ? next->second : nullptr;
+        return found != nullptr && found->id_ == slot.agent() && found->definitions_.front()->index <= index
+                   ? found
+                   : nullptr;
+    }
+
+    void hold(std::shared_ptr<field_slot> slot) {
+        const std::size_t position = slot->definition().index - definitions_.front()->index;
+        fields_[position].floor = slot->make_floor();
+        fields_[position].slot = std::move(slot);
+    }
+
+private:
+    void open(std::size_t position) override { hold(owner_.open(*definitions_[position], id_)); }
+
+    field_service& owner_;
+    const std::span<const std::shared_ptr<const field_definition>> definitions_;
+    const std::string id_;
+    std::optional<decltype(local_handles_)::iterator> entry_;
+};
+
+/// The owner of a slot, which all of its users share.
+struct field_service::open_slot {
+    explicit open_slot(field_service& service) noexcept : owner(service) {}
+
+    ~open_slot() {
+        if (slot != nullptr) {
+            owner.context_.slots.erase(entry);
+            owner.close(std::move(slot));
+        }
+    }
+
+    field_service& owner;
+    std::unique_ptr<field_slot> slot;
+    /// Valid if there is a slot.
+    decltype(field_context::slots)::iterator entry;
+};
+
+std::shared_ptr<agent_handle> field_service::open_handle(replication::detail::cpp_type state,
+                                                         std::string_view id) {
     const schema::kind& kind = schema_.kind_of(state);
     if (id.empty() || id.size() > agent_id_bytes_max) {
         throw_error(
             errc::invalid_options,
             fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name, id.size()));
     }
-    return open(*schema_.fields()[kind.first_field + index], id);
+    return std::make_shared<handle>(*this, kind, id);
 }
 
 std::shared_ptr<field_slot> field_service::open(const field_definition& field, std::string_view agent) {
@@ -162,17 +228,32 @@ std::shared_ptr<field_slot> field_service::open(const field_definition& field, s
     if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
         return found->second.lock();
     }
-    const auto close = [this](field_slot* closed) {
-        context_.slots.erase(closed->key());
-        kept_.offer(std::unique_ptr<field_slot>(closed));
-    };
     std::unique_ptr<field_slot> slot = kept_.take(key);
     if (slot == nullptr) {
-        slot = field.make_slot(context_, field, agent);
+        slot = field.make_slot(context_, field, std::move(key));
     }
-    std::shared_ptr<field_slot> made(slot.release(), close);
-    context_.slots.emplace(std::move(key), made);
-    return made;
+    return share(slot);
+}
+
+std::shared_ptr<field_slot> field_service::share(std::unique_ptr<field_slot>& slot) {
+    const auto owner = std::make_shared<open_slot>(*this);
+    std::shared_ptr<field_slot> shared(owner, slot.get());
+    owner->entry = context_.slots.emplace(slot->key(), shared).first;
+    owner->slot = std::move(slot);
+    return shared;
+}
+
+void field_service::close(std::unique_ptr<field_slot> slot) noexcept {
+    // A local value lasts as long as any handle on its agent, even one that has not used the field.
+    handle* const heir = slot->where() == tier::local ? handle::find(*this, *slot) : nullptr;
+    if (heir == nullptr) {
+        return kept_.offer(std::move(slot));
+    }
+    try {
+        heir->hold(share(slot));
+    } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch)
+        // Without memory, the value ends early.
+    }
 }
 
 std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
@@ -330,7 +411,8 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
                         context_.updates[where][kind]);
         }
     }
-    out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")
+    out.gauge("phoenix_fields_open",
+              "Fields that are open on this node. A handle opens a field at its first use.")
         .add(context_.slots.size());
     out.gauge("phoenix_field_conflicts", "Open conflicts in the fields of which this node is a replica.")
         .add(conflicts_.open_count());

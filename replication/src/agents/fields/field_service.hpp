@@ -15,9 +15,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::agents::detail {
@@ -47,6 +49,9 @@ protected:
     [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
 
 private:
+    class handle;
+    struct open_slot;
+
     // --- service
     void attach(const node_context& node) override;
 
@@ -84,8 +89,8 @@ private:
         return schema_.kind_of(state).layout;
     }
 
-    std::shared_ptr<field_slot> open_slot(replication::detail::cpp_type state, std::size_t index,
-                                          std::string_view id) override;
+    std::shared_ptr<agent_handle> open_handle(replication::detail::cpp_type state,
+                                              std::string_view id) override;
 
     net::task<result<key_page>> list_ids(replication::detail::cpp_type state, std::string prefix,
                                          std::string cursor, std::size_t limit,
@@ -102,6 +107,10 @@ private:
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
+    /// Enters a slot into field_context::slots until its last user ends. Leaves it in `slot` after an exception.
+    [[nodiscard]] std::shared_ptr<field_slot> share(std::unique_ptr<field_slot>& slot);
+    /// Takes a slot whose last user has ended. Destroys it unless its local value must last.
+    void close(std::unique_ptr<field_slot> slot) noexcept;
 
     [[nodiscard]] net::task<result<>> keep(std::string field, std::string agent, std::uint64_t ticket,
                                            std::size_t write, call_options options);
@@ -124,6 +133,11 @@ private:
     schema_exchange announcements_;
     conflict_server conflict_server_;
     field_context context_;
+    /// The handles on agents with local fields, by the id and the field_definition::index of the last field. The ids
+    /// refer to the handles.
+    std::multimap<std::pair<std::string_view, std::size_t>, handle*> local_handles_;
+    /// The number of all handles.
+    std::size_t handles_ = 0;
     kept_fields kept_{context_.loop};
     conflict_watch conflicts_{context_};
     field_converter converter_{context_};

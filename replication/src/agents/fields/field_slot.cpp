@@ -48,15 +48,17 @@ encoded_value field_conversion::down_exactly(std::string_view latest) const {
                               cause));
 }
 
-field_slot::field_slot(field_context& context, const field_definition& field, std::string_view agent)
-    : context_(context), field_(field), key_(key_of(field.name, agent)),
-      backend_(make_backend(context, *this)),
+field_slot::field_slot(field_context& context, const field_definition& field, std::string key)
+    : context_(context), field_(field), key_(std::move(key)), backend_(make_backend(context, *this)),
       cell_(field.has_cells() ? &static_cast<store_backend&>(*backend_).cell() : nullptr) {}
 
 field_slot::~field_slot() = default;
 
 std::string field_slot::key_of(std::string_view field, std::string_view agent) {
-    return std::string(field).append("/").append(agent);
+    std::string key(field.size() + 1 + agent.size(), '/');
+    field.copy(key.data(), field.size());
+    agent.copy(key.data() + field.size() + 1, agent.size());
+    return key;
 }
 
 node_id field_slot::node() const noexcept {

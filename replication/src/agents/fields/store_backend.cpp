@@ -35,10 +35,9 @@ consistency_level store_backend::promised_level() const noexcept {
 
 bool store_backend::apply(field_operation& change, write_time time, bool is_awaited) {
     cell_.refresh();
-    object_store& store = *cell_.store();
-    if (promised_level().is_durable() && store.is_disk_full()) {
+    if (promised_level().is_durable() && cell_.store()->is_disk_full()) {
         throw refusal(errc::storage_full,
-                      fmt::format("the disk of node {} is full or has failed", store.self().node));
+                      fmt::format("the disk of node {} is full or has failed", cell_.store()->self().node));
     }
     return cell_.apply(change, time, is_awaited);
 }

@@ -76,7 +76,7 @@ private:
     /// The keyspace whose objects are being printed; empty for the ordinary objects.
     std::string keyspace_;
     admin_reply reply_;
-    std::uint64_t visits_ = 0;
+    net::background_slice slice_ = objects_.background();
 };
 
 net::task<admin_reply> object_printer::run() {
@@ -136,10 +136,10 @@ net::task<> object_printer::print_keyspace(const backed_up_keyspace& space) {
 }
 
 net::task<> object_printer::pause() {
-    constexpr std::uint64_t visits_per_turn = 32;
+    constexpr std::size_t steps_per_visit = 32;
     if (out_.is_full()) {
         co_await out_.flush();
-    } else if (++visits_ % visits_per_turn == 0) {
+    } else if (slice_.spend(steps_per_visit)) {
         co_await net::next_turn();
     }
     expect_loaded();

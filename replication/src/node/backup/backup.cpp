@@ -1,5 +1,6 @@
 #include <phoenix/replication/backup.hpp>
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -187,14 +188,19 @@ net::task<> backup_run::save_ordinary_objects() {
     const node_id self = copy.self().node;
     const scope_exit resume_collection([&] { copy.pause_collection(self, core_.loop().now()); });
     const net::nanoseconds stall_max = std::chrono::minutes(1);
+    net::background_slice slice(core_.loop().background());
     for (detail::shard_export pass(copy, self, core_.loop().now(), stall_max); !pass.is_done();) {
         if (!pass.is_valid(copy, core_.loop().now())) {
             throw_error(errc::unavailable, "writing a backup: the node has begun to load again, or the "
                                            "backup's destination has stalled");
         }
+        slice.begin();
         const std::vector<std::byte> item = pass.next(copy, core_.loop().now());
+        const bool must_pause = slice.spend(2 * net::background_slice::steps_for_bytes(item.size()));
         co_await out_.add(item);
-        co_await net::next_turn();
+        if (must_pause) {
+            co_await net::next_turn();
+        }
     }
     for (const std::uint64_t type : copy.objects().skipped_types()) {
         omit(fmt::format("objects of type {}, which the node cannot read", type));
@@ -253,13 +259,16 @@ net::task<> backup_run::save_group(std::string name) {
     co_await out_.begin_group(name, position);
     // The first record names the members, which a restore replaces.
     std::span<const std::byte> record = co_await taken.records->next();
+    net::background_slice slice(core_.loop().background());
     for (;;) {
         record = co_await taken.records->next();
         if (record.empty()) {
             co_return;
         }
         co_await out_.add_record(record);
-        co_await net::next_turn();
+        if (slice.spend(2 * net::background_slice::steps_for_bytes(record.size()))) {
+            co_await net::next_turn();
+        }
     }
 }
 

@@ -14,7 +14,7 @@ namespace {
 
 /// The generation of all blocks, which tells a backup from other block files: "BKUP".
 constexpr std::uint64_t backup_file_id = 0x5055'4B42;
-constexpr std::uint64_t backup_format = 7;
+constexpr std::uint64_t backup_format = 8;
 
 [[noreturn]] void refuse_backup(const net::file& file, std::string_view found) {
     throw_error(errc::unreadable_data,

@@ -16,7 +16,8 @@ namespace {
 /// A chunk of small objects is closed at this size. A restore joins one chunk in a turn of the loop.
 constexpr std::size_t export_chunk_bytes = 32UL * 1024;
 constexpr std::size_t export_piece_bytes = 2 * export_chunk_bytes;
-constexpr std::size_t export_visits_max = 4096;
+/// A chunk is one step of background work, so it also ends after this many objects, even if all are removed.
+constexpr std::size_t export_visits_max = 1024;
 /// An object that takes more memory is sliced, even if it has few entries.
 constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
 

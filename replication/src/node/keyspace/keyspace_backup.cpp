@@ -1,5 +1,8 @@
 #include "node/keyspace/keyspace_backup.hpp"
 
+#include <phoenix/net/background.hpp>
+#include <phoenix/net/turn_budget.hpp>
+
 #include "keyspace/rendezvous.hpp"
 
 #include <functional>
@@ -52,6 +55,8 @@ net::task<result<>> keyspace_backup::try_to_save(std::uint32_t shard, causal_tok
     const shard_id id{keyspace_id(name), shards(), shard};
     co_await out.begin_shard(name, id);
     item_request request{self_, shard, loop_.random()};
+    // A request to a local copy may not suspend.
+    net::background_slice slice(loop_.background());
     for (int misses = 0; misses < backup_misses_max;) {
         // Only the first request needs the token, since the copy stays the same.
         const raw_options extras{
@@ -72,6 +77,9 @@ net::task<result<>> keyspace_backup::try_to_save(std::uint32_t shard, causal_tok
         co_await out.add(item);
         if (static_cast<backup_item>(item.front()) == backup_item::shard_end) {
             co_return result<>();
+        }
+        if (slice.spend(2 * net::background_slice::steps_for_bytes(item.size()))) {
+            co_await net::next_turn();
         }
         request.source = reply.value.first;
         ++request.item;

@@ -2,9 +2,11 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/group/apply_budget.hpp"
@@ -27,6 +29,7 @@
 namespace phoenix::replication::raft {
 
 /// The time for which all groups together apply entries in one turn of the loop. The last entry may exceed it.
+/// This is not background work: requests wait for these entries.
 inline constexpr net::nanoseconds apply_turn_max = std::chrono::milliseconds(2);
 
 class service_context {
@@ -81,13 +84,20 @@ public:
     }
 
     /// Accounts for `bytes` of snapshot data, and waits long enough to keep the rate within
-    /// `service_options::snapshot_bytes_per_second`. Always yields to other work on the loop.
+    /// `service_options::snapshot_bytes_per_second`, and the work within the loop's time for background work. Always
+    /// yields to other work on the loop.
     [[nodiscard]] net::sleep_awaiter pace(std::size_t bytes) noexcept {
         // If a timer fires late, the following waits are shortened to catch up, by at most `credit_max` in total.
         constexpr net::nanoseconds credit_max = std::chrono::milliseconds(10);
         const net::nanoseconds length(bytes * 1'000'000'000 / options.snapshot_bytes_per_second);
         paced_until_ = net::later(std::max(paced_until_, loop.now() - credit_max), length);
-        return paced_until_ <= loop.now() ? net::yield() : net::sleep_until(paced_until_);
+        // The bytes were encoded or read, and then written or sent.
+        const bool must_pause =
+            net::background_slice(loop.background()).spend(2 * net::background_slice::steps_for_bytes(bytes));
+        if (paced_until_ > loop.now()) {
+            return net::sleep_until(paced_until_);
+        }
+        return must_pause ? net::next_turn() : net::yield();
     }
 
     /// Limits the number of snapshots that are sent to one node at a time.

@@ -1,12 +1,13 @@
 #include "raft/group/snapshot_sender.hpp"
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "base/failure.hpp"
-#include "base/yield_timed.hpp"
 #include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
@@ -72,6 +73,7 @@ net::task<> snapshot_sender::send_records(transfer* to) {
     }
     const std::unique_ptr<record_source> records = co_await store_.open();
     codec::raft_snapshot part{group_.id(), context.self.disk, to->task.to.disk, to->task.session};
+    net::background_slice skipping(context.loop.background());
     for (std::uint64_t end = 0; !to->is_over;) {
         const std::span<const std::byte> next = co_await records->next();
         if (next.empty()) {
@@ -88,7 +90,9 @@ net::task<> snapshot_sender::send_records(transfer* to) {
             co_return;
         }
         if (end <= to->acknowledged || to->is_over) {
-            co_await yield_timed();
+            if (skipping.spend(net::background_slice::steps_for_bytes(next.size()))) {
+                co_await net::next_turn();
+            }
             continue;
         }
         part.data.assign(next.begin(), next.end());

@@ -1,12 +1,13 @@
 #include "raft/group/snapshot_store.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "base/yield_timed.hpp"
 #include "raft/log/log_directory.hpp"
 #include "raft/raft_component.hpp"
 
@@ -216,13 +217,17 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
         }
         snapshot_decoder decoder;
         snapshot_bytes_ = 0;
+        net::background_slice slice(group_.context().loop.background());
         for (bool is_first = true; !decoder.is_complete();) {
             const std::span<const std::byte> next = co_await records->next();
+            slice.begin();
             snapshot_bytes_ += next.size();
             if (const std::optional<std::span<const std::byte>> part = decoder.take(next)) {
                 group_.state().restore(*part, std::exchange(is_first, false));
             }
-            co_await yield_timed();
+            if (slice.spend(net::background_slice::steps_for_bytes(next.size()))) {
+                co_await net::next_turn();
+            }
         }
         saved_at_bytes_ = group_.applied_bytes();
         group_.set_restoring(false);

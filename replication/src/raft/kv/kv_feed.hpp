@@ -22,7 +22,7 @@ namespace phoenix::replication::raft {
 
 class kv_cursor;
 
-/// The work that a watcher or a subscriber does in one step, in bytes of keys and values.
+/// The most that a watcher or a subscriber gets in one step, in bytes of keys and values.
 inline constexpr std::size_t kv_step_bytes = 128UL * 1024;
 
 /// Returns the share of `kv_step_bytes` that one item or event takes.

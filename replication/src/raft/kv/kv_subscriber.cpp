@@ -1,6 +1,7 @@
 #include "raft/kv/kv_subscriber.hpp"
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/background.hpp>
 
 #include "raft/group/hosted_group.hpp"
 
@@ -98,6 +99,9 @@ void kv_subscriber::scan() {
     const auto& records = machine_->records();
     auto present = records.lower_bound(*scan_from_);
     auto known = known_.lower_bound(*scan_from_);
+    // Each key that is found is also copied, recorded and passed to the callback.
+    constexpr std::size_t steps_per_key = 12;
+    net::background_slice slice(machine_->feed().group().context().loop.background());
     for (std::size_t bytes = 0;;) {
         const bool has_present = present != records.end() && cursor_.matches(present->first);
         if (!has_present && known == known_.end()) {
@@ -106,7 +110,7 @@ void kv_subscriber::scan() {
         }
         const bool is_gone = !has_present || (known != known_.end() && known->first < present->first);
         const std::string& key = is_gone ? known->first : present->first;
-        if (bytes >= kv_step_bytes) {
+        if (bytes >= kv_step_bytes || (bytes > 0 && slice.spend(steps_per_key))) {
             scan_from_ = key;
             return;
         }

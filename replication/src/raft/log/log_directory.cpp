@@ -172,7 +172,7 @@ remove_discarded(std::string folder, std::vector<group_file>* files) {
         }
     };
     // The first series is that of the node's objects.
-    found.journal = co_await read_journal(folder, first_record, visit, nullptr, journal_series::second);
+    found.journal = co_await read_journal(folder, first_record, visit, journal_series::second);
     std::string lost = found.journal.damaged_files;
     if (!found.has_checkpoint && found.journal.length && found.journal.length->has_start_file) {
         lost = checkpoint_path(folder);

@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include <functional>
 #include <optional>
 
 namespace phoenix::replication::raft {
@@ -18,7 +19,7 @@ namespace {
 
 /// A record whose payload is another record, compressed.
 constexpr auto compressed_record = record_kind{0x5A4950};
-/// Larger records are stored as they are, since compressing them would hold up the loop.
+/// Larger records are stored as they are, which bounds the memory for decompressing a record.
 constexpr std::size_t compressed_record_bytes_max = 64UL * 1024;
 
 } // namespace
@@ -58,8 +59,11 @@ net::task<std::span<const std::byte>> file_records::next() {
     const std::size_t stored_bytes = record_.size();
     std::optional<record> stored = read_record(std::span(record_).first(found), 0);
     if (stored && stored->kind == compressed_record) {
-        record_ = decompress_block(stored->payload, compressed_record_bytes_max, file_.path())
-                      .value_or(std::vector<std::byte>());
+        const std::function<void()> decompress = [this, payload = stored->payload] {
+            record_ = decompress_block(payload, compressed_record_bytes_max, file_.path())
+                          .value_or(std::vector<std::byte>());
+        };
+        co_await offload_compression(stored_bytes, decompress);
         stored = read_record(record_, 0);
     }
     if (!stored) {
@@ -94,7 +98,10 @@ net::task<> record_writer::add(std::span<const std::byte> record) {
     std::vector<std::byte> compressed;
     if (algorithm_ != codec::compression::none && record.size() <= compressed_record_bytes_max &&
         codec::is_worth_compressing(record)) {
-        compressed = make_record(compressed_record, 0, codec::compress_state(record, algorithm_));
+        const std::function<void()> compress = [this, record, &compressed] {
+            compressed = make_record(compressed_record, 0, codec::compress_state(record, algorithm_));
+        };
+        co_await offload_compression(record.size(), compress);
         if (compressed.size() < record.size()) {
             record = compressed;
         }

@@ -1,5 +1,6 @@
 #include "services/client/client_server.hpp"
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/turn_budget.hpp>
@@ -26,7 +27,8 @@ namespace {
 
 constexpr std::size_t client_window_min = 16UL * 1024;
 constexpr std::size_t client_window_max = 1024UL * 1024;
-constexpr std::size_t client_frames_a_turn = 4;
+/// The clients that one tick serves. The others wait for the next one, so that their input is read meanwhile.
+constexpr std::size_t served_clients_max = 32;
 constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
 /// A forwarded write may outlast its client, so its time is limited.
 constexpr net::nanoseconds forwarded_timeout_max = std::chrono::seconds(60);
@@ -527,9 +529,12 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
     }
     limit_keyspaces(now, out);
     schedule_due(now);
-    // A link that has more to send has used up the work for a whole frame. Most others need very little.
-    constexpr std::size_t full_frame = 8;
-    for (std::size_t work = 0; work < client_frames_a_turn * full_frame && !ready_.empty(); ++work) {
+    // A link that has more to send has filled a frame, which counts as background work. Most others need very little.
+    constexpr std::size_t steps_per_frame = 1000;
+    net::background_slice slice(loop_->background());
+    slice.begin();
+    bool has_time = true;
+    for (std::size_t served = 0; has_time && served < served_clients_max && !ready_.empty(); ++served) {
         const link_id id = ready_.front();
         ready_.pop_front();
         const auto found = links_.find(id);
@@ -541,7 +546,7 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
         try {
             if (send_objects(now, id, link, out)) {
                 schedule(id, link);
-                work += full_frame;
+                has_time = !slice.spend(steps_per_frame);
             }
             send_results(now, id, link);
         } catch (const std::exception& e) {

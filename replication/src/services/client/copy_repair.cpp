@@ -58,8 +58,9 @@ net::task<bool> copy_repair::run() {
 }
 
 net::task<> copy_repair::until_hashed() {
-    constexpr std::size_t bytes_a_turn = 64UL * 1024;
-    while (!index_.update(bytes_a_turn, changes_)) {
+    net::loop& here = co_await net::this_loop();
+    net::background_slice time(here.background());
+    while (!index_.update(time, changes_)) {
         co_await net::next_turn();
     }
 }

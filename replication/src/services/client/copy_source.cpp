@@ -107,7 +107,7 @@ copy_source::encoding copy_source::delta_since(const stored_object& object, std:
         return nullptr;
     }
     crdt::byte_writer out(crdt::large_strings::shared);
-    object.write_pending(out);
+    objects_.write_latest_pending(object, out);
     const std::unique_ptr<unpacked_object> sum = object.type().create({});
     // Without `delta`, each join would replace the state of an object that is in no store.
     const std::unique_ptr<object_delta> delta = object.type().create_delta();
@@ -133,7 +133,7 @@ void copy_source::settling(const stored_object& object) noexcept {
     }
     try {
         crdt::byte_writer out(crdt::large_strings::shared);
-        object.write_pending(out);
+        objects_.write_latest_pending(object, out);
         if (out.size() > part_bytes_max_ / 8) {
             large_.erase(object.index());
             return;

@@ -26,12 +26,22 @@ constexpr std::int64_t unpaced_changes_per_interval = 8;
 constexpr std::int64_t budget_intervals = 4;
 /// The longest pause of a pacer that several shards share. That of a single shard is one interval.
 constexpr std::int64_t shared_pause_intervals_max = 8;
+/// Short pauses for this many intervals show a dialogue. A load 15 % above the budget reaches a whole interval sooner.
+constexpr std::int64_t dialogue_intervals = 8;
+/// Pacing then rests this long. It resumes in the end, since only a pause shows whether the writers still wait.
+constexpr std::int64_t suspended_intervals = 256;
 
 } // namespace
 
 void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval,
                         std::int64_t intervals_max) noexcept {
     interval = std::min<net::nanoseconds>(interval, std::chrono::hours(1));
+    const bool may_be_dialogue =
+        std::cmp_less(changes, unpaced_changes_per_interval) && now - interval <= peer_batch_at_;
+    if (may_be_dialogue && now < suspended_until_) {
+        return;
+    }
+    suspended_until_ = net::monotonic_time::min();
     const net::nanoseconds each = interval / unpaced_changes_per_interval;
     // One burst takes at most half of the budget: it has needed only one batch, and says little about the load.
     const auto counted =
@@ -41,6 +51,13 @@ void batch_pacer::spend(net::monotonic_time now, std::size_t changes, net::nanos
     // batches than load on one, until the pause has reached its limit.
     until_ =
         std::min({from + counted * each, std::max(from, now) + interval, now + intervals_max * interval});
+    const bool is_pause_short = now - interval < until_ && until_ < now + interval;
+    slowed_since_ = may_be_dialogue && is_pause_short ? std::min(slowed_since_, now) : net::no_deadline;
+    if (slowed_since_ <= now - dialogue_intervals * interval) {
+        slowed_since_ = net::no_deadline;
+        suspended_until_ = now + suspended_intervals * interval;
+        until_ = std::min(until_, now);
+    }
 }
 
 batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled()) {}
@@ -118,8 +135,8 @@ void batch_builder::announce_restored(net::monotonic_time now, const crdt::dot_v
     const std::size_t room = entries_per_frame(context_.options.filled());
     for (std::size_t first = 0; first < all.size(); first += room) {
         const codec::batch_head head = next_head({}, false);
-        std::vector<codec::frame> frames;
-        frames.push_back(
+        batch_frames frames;
+        frames.emplace_back(
             writer_.finish(head, std::span(all).subspan(first, std::min(room, all.size() - first))));
         log(now, head.first, head.last, 0, std::move(frames));
     }
@@ -154,8 +171,8 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
     }
     const codec::batch_head head = next_head(run, end == run.all.size());
     const std::size_t changes = writer_.size();
-    std::vector<codec::frame> frames;
-    frames.push_back(writer_.finish(head));
+    batch_frames frames;
+    frames.emplace_back(writer_.finish(head));
     log(now, head.first, head.last, changes, std::move(frames));
     settle(run, end);
 }
@@ -178,7 +195,7 @@ void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64
 
 void batch_builder::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
                                std::size_t changes, std::vector<batch_piece> pieces) {
-    std::vector<codec::frame> frames;
+    batch_frames frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
     if (large != nullptr) {
         unchecked_.push_back(large);
@@ -266,7 +283,7 @@ void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_h
 }
 
 void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
-                        std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
+                        batch_frames&& frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id& self = context_.objects.self();
     context_.joined.append(self,
                            {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});

@@ -40,6 +40,10 @@ enum class in_flight : std::uint8_t {
 };
 
 /// The token bucket. The placed shards of a node share one, or each of them would see only a small part of the load.
+///
+/// A pause pays only if further changes arrive during it. Then each pause is longer than the last, until they take a
+/// whole interval. If pauses stay short while batches of peers keep arriving, the writers are in a *dialogue*: each waits
+/// for the other's answer, so a pause only delays them. Pacing is then suspended for a while.
 class batch_pacer {
 public:
     /// A batch that opens now may be closed at this time.
@@ -49,9 +53,16 @@ public:
     void spend(net::monotonic_time now, std::size_t changes, net::nanoseconds interval,
                std::int64_t intervals_max) noexcept;
 
+    /// Records that a peer's batch has arrived.
+    void note_peer_batch(net::monotonic_time now) noexcept { peer_batch_at_ = now; }
+
 private:
     /// The budget is used up until this time, and has been growing since then.
     net::monotonic_time until_ = net::monotonic_time::min();
+    net::monotonic_time peer_batch_at_ = net::monotonic_time::min();
+    /// The time since which all batches have looked like a dialogue that the pacer slows down.
+    net::monotonic_time slowed_since_ = net::no_deadline;
+    net::monotonic_time suspended_until_ = net::monotonic_time::min();
 };
 
 class batch_builder {
@@ -62,6 +73,8 @@ public:
 
     /// Replaces the builder's own pacer. `shared` must outlive the builder.
     void set_pacer(batch_pacer& shared) noexcept { pacer_ = &shared; }
+
+    [[nodiscard]] batch_pacer& pacer() noexcept { return *pacer_; }
 
     /// The time until which the open batch waits for the pacer. Valid after close_if_due().
     [[nodiscard]] net::monotonic_time paced_until() const noexcept { return paced_until_; }
@@ -133,7 +146,7 @@ private:
                     std::vector<batch_piece> pieces);
     [[nodiscard]] bool checksum_first();
     void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
-             std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
+             batch_frames&& frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& context_;

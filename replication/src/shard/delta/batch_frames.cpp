@@ -80,9 +80,14 @@ void batch_joiner::join_entry(std::uint64_t type, std::string_view key, const De
 
 void batch_joiner::join(const codec::batch_view& batch) {
     changed_.reserve(batch.entries().size());
-    entry_prefetcher ahead(objects_, batch.entries());
+    std::optional<entry_prefetcher> ahead;
+    if (batch.entries().size() > 1) {
+        ahead.emplace(objects_, batch.entries());
+    }
     for (const codec::entry& each : batch.entries()) {
-        ahead.advance();
+        if (ahead) {
+            ahead->advance();
+        }
         join_entry(each.type, key_text(each.key), each.delta);
     }
     if (!batch.restored().empty()) [[unlikely]] {

@@ -89,7 +89,10 @@ public:
     void join(const part_assembly& complete);
     void join(const logged_batch& batch);
 
-    [[nodiscard]] const std::vector<std::size_t>& changed() const noexcept { return changed_; }
+    /// Returns the indices of the objects that have changed.
+    [[nodiscard]] std::vector<std::size_t> changed() const { return {changed_.begin(), changed_.end()}; }
+
+    [[nodiscard]] std::size_t changes() const noexcept { return changed_.size(); }
 
     /// See codec::batch_view::restored().
     [[nodiscard]] const crdt::dot_vector& restored() const noexcept { return restored_; }
@@ -110,7 +113,7 @@ private:
     bool has_states_ = false;
     crdt::dot_vector restored_;
     std::optional<part_assembly> parts_;
-    std::vector<std::size_t> changed_;
+    crdt::detail::short_vector<std::size_t, 8> changed_;
     std::string dropped_;
 };
 

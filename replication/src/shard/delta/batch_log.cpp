@@ -7,19 +7,21 @@
 
 namespace phoenix::replication {
 
-void batch_log::append(const crdt::replica_id& origin, logged_batch batch) {
+void batch_log::append(const crdt::replica_id& origin, logged_batch&& batch) {
     std::deque<logged_batch>& log = by_origin_[origin];
     PHOENIX_ASSERT(batch.first <= batch.last && (log.empty() || log.back().last < batch.last),
                    "each batch of an origin has a higher number than the one before it", batch.first,
                    batch.last, log.empty() ? 0 : log.back().last);
     batch.offset = log.empty() ? 0 : log.back().offset + log.back().bytes;
     batch.earlier_changes = log.empty() ? 0 : log.back().earlier_changes + log.back().changes;
-    const std::size_t before = log.size();
+    const std::uint64_t last = batch.last;
     try {
         log.push_back(std::move(batch));
         arrivals_.push_back(origin);
     } catch (...) {
-        log.resize(before);
+        if (!log.empty() && log.back().last == last) {
+            log.pop_back();
+        }
         if (log.empty()) {
             by_origin_.erase(origin);
         }
@@ -58,6 +60,9 @@ const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_
         return nullptr;
     }
     const std::deque<logged_batch>& log = found->second;
+    if (log.back().first <= number) {
+        return &log.back();
+    }
     // Batch numbers strictly increase, so the wanted entry is at most `behind` places before the newest.
     const std::uint64_t behind = std::min<std::uint64_t>(log.back().last - number, log.size() - 1);
     const auto first = log.end() - 1 - static_cast<std::ptrdiff_t>(behind);

@@ -26,7 +26,7 @@ namespace phoenix::replication {
 struct logged_batch {
     std::uint64_t first = 0;
     std::uint64_t last = 0;
-    std::vector<codec::frame> frames;
+    batch_frames frames;
     std::size_t bytes = 0;
     net::monotonic_time arrived{};
     /// Id of the peer that delivered the batch; this node's own id if the batch was made here or restored from disk.
@@ -52,7 +52,7 @@ public:
     void set_limits(std::size_t bytes_max, std::size_t batches_max);
 
     /// Appends a batch. Its number must exceed that of every logged batch from the same origin. Gaps are allowed.
-    void append(const crdt::replica_id& origin, logged_batch batch);
+    void append(const crdt::replica_id& origin, logged_batch&& batch);
 
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a
     /// batch, or an atomic batch (batch_builder.hpp). The result is valid until the next append() or trim().

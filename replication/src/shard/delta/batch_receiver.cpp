@@ -61,7 +61,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
     }
     restored_ = joiner.restored();
     if (joiner.dropped().empty()) [[likely]] {
-        return joiner.changed().size();
+        return joiner.changes();
     }
     context_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
                      {{"peer", from_.peer.node}});
@@ -84,13 +84,14 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
     const bool is_wanted = begin_batch(now, batch.head());
     if (atomic_) {
         ++frames_received_;
+        context_.acks.agenda().wake(from_); // for acknowledge()
         if (is_wanted) {
             hold(frame.share());
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
-        std::vector<codec::frame> frames;
-        frames.push_back(frame.share());
+        batch_frames frames;
+        frames.emplace_back(frame.share());
         if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
             log(now, batch.head(), batch.entries().size(), std::move(frames));
         }
@@ -116,6 +117,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
         batch_vector has;
         has.advance(origin, head.last);
         sender_.apply_peer_vector(now, has);
+        context_.acks.agenda().wake(from_);
     }
     if (head.last <= joined) {
         ++context_.counters.batches_redundant;
@@ -124,7 +126,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
 }
 
 void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
-                         std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
+                         batch_frames&& frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id origin = from_wire(head.origin);
     const bool is_stamp_refused =
         crdt::timestamp{head.latest.wall_us, head.latest.logical} > context_.objects.timestamps().last();
@@ -198,7 +200,7 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
         } else if (atomic_) {
             hold(frame.share());
         } else {
-            batch.frames.push_back(frame.share());
+            batch.frames.emplace_back(frame.share());
         }
         is_whole = batch.object.take(message.part, &context_.buffers);
     }
@@ -313,7 +315,7 @@ void batch_receiver::join_atomic(net::monotonic_time now, incoming_atomic whole)
     if (!changes) {
         return;
     }
-    std::vector<codec::frame> frames;
+    batch_frames frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(whole.pieces), frames);
     log(now, whole.head, *changes, std::move(frames), std::move(large));
 }

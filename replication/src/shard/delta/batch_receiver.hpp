@@ -56,7 +56,7 @@ private:
         bool is_new = false;
         part_assembly object;
         /// The frames for the log. Empty in an atomic batch, and for a large_delta, whose frames are encoded on demand.
-        std::vector<codec::frame> frames;
+        batch_frames frames;
         /// Only for a large delta: the size of its first part, and the checksum of all parts so far.
         std::size_t part_bytes = 0;
         std::uint32_t checksum = 0;
@@ -90,7 +90,7 @@ private:
     void end_member(net::monotonic_time now, const codec::batch_head& head);
     void join_atomic(net::monotonic_time now, incoming_atomic whole);
     void log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
-             std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
+             batch_frames&& frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
     delta_context& context_;

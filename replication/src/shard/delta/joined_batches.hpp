@@ -42,7 +42,7 @@ struct joined_batches {
         : log(bytes_max, batches_max, samples) {}
 
     /// Adds a batch that was joined, or one that this node has made. Returns its size.
-    std::size_t append(const crdt::replica_id& origin, logged_batch batch) {
+    std::size_t append(const crdt::replica_id& origin, logged_batch&& batch) {
         const std::uint64_t joined = vector.at(origin);
         PHOENIX_ASSERT(batch.first <= joined + 1 && joined < batch.last,
                        "a batch follows the earlier ones of its origin without a gap", joined, batch.first,

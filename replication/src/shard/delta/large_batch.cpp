@@ -66,14 +66,13 @@ codec::frame large_batch::reader::next() {
     return made;
 }
 
-std::shared_ptr<large_batch> to_large_batch(std::vector<batch_piece> pieces,
-                                            std::vector<codec::frame>& frames) {
+std::shared_ptr<large_batch> to_large_batch(std::vector<batch_piece> pieces, batch_frames& frames) {
     if (std::ranges::any_of(pieces,
                             [](const auto& each) { return std::holds_alternative<large_delta>(each); })) {
         return std::make_shared<large_batch>(std::move(pieces));
     }
     for (batch_piece& each : pieces) {
-        frames.push_back(std::get<codec::frame>(std::move(each)));
+        frames.emplace_back(std::get<codec::frame>(std::move(each)));
     }
     return nullptr;
 }

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/crdt/detail/short_vector.hpp>
 
 #include "shard/delta/large_delta.hpp"
 
@@ -21,6 +22,9 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// The frames of a batch. Most batches have one, which needs no allocation here.
+using batch_frames = crdt::detail::short_vector<codec::frame, 1>;
 
 /// A frame that is encoded already, or a delta that stands for several frames.
 using batch_piece = std::variant<codec::frame, large_delta>;
@@ -82,6 +86,6 @@ private:
 
 /// Makes a large batch of `pieces` if one of them is a delta. Otherwise, moves them to `frames` and returns null.
 [[nodiscard]] std::shared_ptr<large_batch> to_large_batch(std::vector<batch_piece> pieces,
-                                                          std::vector<codec::frame>& frames);
+                                                          batch_frames& frames);
 
 } // namespace phoenix::replication

@@ -10,9 +10,9 @@ namespace phoenix::replication {
 
 namespace {
 
-/// One turn sweeps at most this many objects, and passes at most this many indices.
-constexpr std::size_t swept_objects_max = 512;
-constexpr std::size_t swept_indices_max = 64UL * 1024;
+/// The steps of background work for sweeping an object, and the number of indices that one step passes over.
+constexpr std::size_t steps_per_sweep = 4;
+constexpr std::size_t passed_indices_per_step = 32;
 
 void add_index(std::vector<bool>& indices, std::size_t index) {
     if (index >= indices.size()) {
@@ -177,11 +177,13 @@ bool watermarks::sweep_some() {
         return true;
     }
     std::size_t& next = sweep_->next;
-    const std::size_t end = std::min(objects_.indices(), next + swept_indices_max);
-    for (std::size_t swept = 0; next < end && swept < swept_objects_max; ++next) {
+    net::background_slice slice = objects_.background();
+    for (bool has_time = true; has_time && next < objects_.indices(); ++next) {
         if (!incoming_->has(next) && objects_.table().find_at(next) != nullptr) {
             sweep(next);
-            ++swept;
+            has_time = !slice.spend(steps_per_sweep);
+        } else if ((next + 1) % passed_indices_per_step == 0) {
+            has_time = !slice.spend();
         }
     }
     return next >= objects_.indices();

@@ -17,7 +17,7 @@ constexpr std::size_t steps_per_fold = 4;
     const plain_codec* const plain = object.type().plain();
     stored_object::state_buffer room;
     return object.type().is_foldable() &&
-           (!object.is_packed() || plain == nullptr || !plain->is_plain(object.encoded_state(room)));
+           (!object.is_packed() || plain == nullptr || !plain->is_simple(object.encoded_state(room)));
 }
 
 } // namespace

@@ -9,7 +9,7 @@ namespace phoenix::replication {
 namespace {
 
 constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
-constexpr std::size_t expired_per_turn = 512;
+constexpr std::size_t steps_per_removal = 4;
 
 } // namespace
 
@@ -71,7 +71,8 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     }
     const std::uint64_t stable = acks_.stable_time();
     const std::uint64_t settled = due_time();
-    for (std::size_t left = expired_per_turn; left > 0; --left) {
+    net::background_slice slice = objects_.background();
+    do {
         const std::optional<std::size_t> index = waiting_.pop(settled);
         if (!index) {
             return may_sleep || is_short ? await_deadline(now, is_short) : next_.usual;
@@ -90,7 +91,7 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
         } else {
             waiting_.set(*index, settled + 1);
         }
-    }
+    } while (!slice.spend(steps_per_removal));
     next_ = {now, now};
     return now;
 }

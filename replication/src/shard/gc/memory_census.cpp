@@ -18,8 +18,8 @@ namespace {
 constexpr int pause_per_pass = 32;
 /// The same, for passes that only feed the status.
 constexpr int pause_per_status_pass = 1024;
-constexpr std::size_t census_objects_per_turn = 4096;
-constexpr net::nanoseconds census_turn_max = std::chrono::microseconds(250);
+/// Measuring this much of an object's memory counts as a step of background work.
+constexpr std::size_t measured_bytes_per_step = 256;
 /// A smaller object is measured in about the time that it takes to read the clock.
 constexpr std::size_t timed_bytes_min = 1024;
 constexpr std::size_t size_unit_bytes = 16;
@@ -307,20 +307,19 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
     }
     const std::uint64_t cluster_time = counts_expired_ ? objects_.wall_time() : 0;
     const net::monotonic_time began = loop_.backend().now();
-    std::size_t untimed_bytes = 0;
-    for (std::size_t left = census_objects_per_turn; left > 0 && pass_.store < accounts_.size(); --left) {
+    net::background_slice slice(loop_.background());
+    slice.begin();
+    while (pass_.store < accounts_.size()) {
+        std::size_t bytes = 0;
         account& owner = *accounts_[pass_.store];
         if (const stored_object* const object = owner.objects_.table().find_at(pass_.index++)) {
-            untimed_bytes += count(owner, *object, cluster_time);
+            bytes = count(owner, *object, cluster_time);
         } else if (pass_.index >= owner.objects_.indices()) {
             ++pass_.store;
             pass_.index = 0;
         }
-        if (untimed_bytes >= 8 * timed_bytes_min) {
-            untimed_bytes = 0;
-            if (loop_.backend().now() - began >= census_turn_max) {
-                break;
-            }
+        if (slice.spend(1 + bytes / measured_bytes_per_step)) {
+            break;
         }
     }
     pass_.duration += loop_.backend().now() - began;

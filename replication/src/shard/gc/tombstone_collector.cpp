@@ -13,8 +13,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A turn of the event loop has room for 64 KiB of copies.
-constexpr std::size_t copied_bytes_per_step = 64UL * 1024 / procedure::steps_per_turn;
+/// The most objects that a collection visits beyond its time in one turn, to keep up with changes.
+constexpr std::uint64_t owed_objects_max = 8192;
 /// The pause after a search is `pause_per_search` times its duration, plus `pause_per_byte` for each byte copied.
 /// Searching and garbage collection then take about 1 % of a processor's time at most.
 constexpr int pause_per_search = 100;
@@ -166,7 +166,8 @@ net::task<> tombstone_collector::copy_objects(collection& round) {
             search_.planned = search_.planned > round.began ? search_.planned : net::no_deadline;
             break;
         }
-        if (procedure_.spend(1 + copy_if_needed(round, search_.next) / copied_bytes_per_step)) {
+        if (procedure_.spend(
+                net::background_slice::steps_for_bytes(2 * copy_if_needed(round, search_.next)))) {
             spent += procedure_.worked();
             co_await procedure_.yield();
         }
@@ -214,7 +215,7 @@ net::task<> tombstone_collector::free_inside_objects(collection& round) {
             }
             left_->first_change = std::min(left_->first_change, object.changed());
         }
-        if (procedure_.spend(1 + copy.state.size() / copied_bytes_per_step)) {
+        if (procedure_.spend(net::background_slice::steps_for_bytes(2 * copy.state.size()))) {
             co_await yield_while_freeing();
         }
     }
@@ -243,10 +244,10 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
         if (procedure_.spend() && owed == 0) {
             const std::uint64_t before = objects_.changes();
             co_await yield_while_freeing();
-            // In long turns, a fixed share of time would free fewer tombstones than removals and expiry make.
-            owed = census_.needs_collection() ? std::min<std::uint64_t>(2 * (objects_.changes() - before),
-                                                                        4 * procedure::steps_per_turn)
-                                              : 0;
+            // While memory is short, a share of the time may free fewer tombstones than removals and expiry make.
+            owed = census_.needs_collection()
+                       ? std::min<std::uint64_t>(2 * (objects_.changes() - before), owed_objects_max)
+                       : 0;
         }
     }
     removals_.collected = std::max(removals_.collected, round.last_change);

@@ -1,9 +1,11 @@
 #include "shard/persistence/snapshot.hpp"
 
 #include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
@@ -26,7 +28,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 10;
+constexpr std::uint32_t snapshot_format = 11;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -41,7 +43,7 @@ struct head_payload {
     std::uint64_t raw_bytes;
 };
 
-/// Returns limits that keep frames small: each takes well below a millisecond to encode.
+/// Returns limits that keep frames small, since a restart joins each frame in one step.
 [[nodiscard]] codec::limits limits_of_objects(codec::limits limits) noexcept {
     constexpr std::uint32_t frame_bytes = 64U * 1024;
     limits.frame_bytes_max = std::max(frame_bytes, 2 * limits.key_bytes_max);
@@ -91,10 +93,18 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     transfer_source source(head.id, objects, 0, {}, readable_types(objects, {}));
     source.carry(marks, content.vectors.has);
+    net::loop& here = co_await net::this_loop();
+    net::background_slice time(here.background());
     for (std::uint64_t count = 1; !source.is_over(); ++count) {
-        const codec::frame next = source.next(objects, limits_of_objects(limits));
+        time.begin();
+        const codec::frame next = source.next(objects, limits_of_objects(limits), {}, &time);
         source.acked(count);
+        const bool must_pause = time.spend(net::background_slice::steps_for_bytes(next.bytes().size()));
+        const std::uint64_t turn = here.statistics().turns;
         co_await frames.add(next.bytes());
+        if (must_pause && turn == here.statistics().turns) {
+            co_await net::next_turn();
+        }
     }
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     co_await frames.flush();

@@ -642,6 +642,10 @@ void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const
     insert_sorted(from.delivered, origin);
     from.receipt_due = std::min(from.receipt_due, net::later(now, options_.interval));
     agenda_.set_timer(from, std::min(from.timer, from.receipt_due));
+    if (from.claim || sleeps_when_idle()) {
+        // The batch may settle the claim, or end the link's sleep.
+        agenda_.wake(from);
+    }
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule_dependents(net::later(now, options_.interval));
     }

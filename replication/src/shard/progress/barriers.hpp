@@ -57,6 +57,9 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return repeat_due_; }
 
+    /// True if a row waits until this node or a peer has joined some batches.
+    [[nodiscard]] bool awaits_batches() const noexcept { return !busy_.empty(); }
+
     /// Makes a request, and waits until it has passed. Stores its number in `request` before it waits, so that a status
     /// can name the blocker. Returns only in the phase `open`, since a loading node does not know whom to ask next.
     [[nodiscard]] net::task<> pass(std::uint64_t& request);

@@ -69,6 +69,8 @@ public:
 
     [[nodiscard]] uncovered_objects& uncovered() noexcept { return uncovered_; }
 
+    [[nodiscard]] const uncovered_objects& uncovered() const noexcept { return uncovered_; }
+
     [[nodiscard]] retired_origins& retired() noexcept { return retired_; }
 
     [[nodiscard]] const retired_origins& retired() const noexcept { return retired_; }

@@ -469,12 +469,14 @@ net::task<> anti_entropy::scrub() {
 
 bool anti_entropy::check_memory(std::size_t& next) {
     constexpr std::size_t bytes_an_object = 256;
-    for (std::size_t bytes = 0; plan_.checks_memory && next < objects_.indices(); ++next) {
-        if (bytes >= shared_index::bytes_a_turn || !prepare_check(next)) {
+    net::background_slice slice = objects_.background();
+    for (bool has_time = true; plan_.checks_memory && next < objects_.indices(); ++next) {
+        if (!has_time || !prepare_check(next)) {
             return false;
         }
-        bytes += bytes_an_object + index_.bytes(next);
+        const std::size_t bytes = bytes_an_object + index_.bytes(next);
         static_cast<void>(is_corrupt(next));
+        has_time = !slice.spend(state_index::steps_for_hashing(bytes));
     }
     return true;
 }

@@ -102,13 +102,15 @@ net::task<> find_differences(const state_index* ours, search_options options, me
     while (plan.size() > 0) {
         const std::vector<search_plan::step> steps = plan.take_steps();
         codec::merkle_request request = plan.request_for(steps);
+        net::background_slice slice = ours->background();
         for (std::size_t row = 0; row < request.capacities.size();) {
             if (const std::optional<key_sketch> sketch = ours->sketch(steps[row].range)) {
                 std::ranges::transform(std::span(sketch->sums()).first(2 * steps[row].capacity + 1),
                                        std::back_inserter(request.power_sums), &field_element::value);
                 ++row;
-            } else if (pause) {
+            } else if (pause && slice.spend(range_sketches::steps_per_attempt)) {
                 co_await pause();
+                slice.begin();
             }
         }
         const codec::merkle_reply reply = co_await ask(request);

@@ -11,7 +11,8 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::size_t ranges_a_turn = 8;
+/// The steps of background work for comparing a range.
+constexpr std::size_t steps_per_range = 250;
 
 /// The differences in one range, sorted by key hash; nothing if there are too many.
 using range_differences = std::optional<std::vector<difference>>;
@@ -71,9 +72,12 @@ net::task<codec::merkle_reply> compare_ranges(const state_index* ours, repair_ho
                                               std::function<bool(const difference&)> accept) {
     codec::merkle_reply reply;
     std::span<const std::uint64_t> power_sums = request.power_sums;
+    net::background_slice slice = ours->background();
+    slice.begin();
     for (std::size_t row = 0; row < request.prefixes.size(); ++row) {
-        if (row > 0 && row % ranges_a_turn == 0) {
+        if (row > 0 && slice.spend(steps_per_range)) {
             co_await host->pause();
+            slice.begin();
         }
         const key_range range{request.bits, request.prefixes[row]};
         if (request.query == codec::merkle_query::children) {
@@ -88,7 +92,10 @@ net::task<codec::merkle_reply> compare_ranges(const state_index* ours, repair_ho
         } else if (ours->has_sketches()) {
             std::optional<key_sketch> own = ours->sketch(range);
             for (; !own; own = ours->sketch(range)) {
-                co_await host->pause();
+                if (slice.spend(range_sketches::steps_per_attempt)) {
+                    co_await host->pause();
+                    slice.begin();
+                }
             }
             const std::size_t sums = 2 * std::size_t{request.capacities[row]} + 1;
             found = compare_sketch(*ours, range, *own, power_sums.first(sums));

@@ -8,8 +8,8 @@ namespace {
 
 /// A subtree is split above this number of entries, and joined again below half of it.
 constexpr std::size_t unsplit_entries_max = 1024;
-/// A turn begins no further part after this number of entries.
-constexpr std::size_t sketched_entries_a_turn = 256;
+/// A call of of() begins no further part after this number of entries.
+constexpr std::size_t sketched_entries_an_attempt = 256;
 /// Adding up this many sketches counts as one entry.
 constexpr std::size_t sums_an_entry = 4;
 
@@ -76,7 +76,7 @@ bool range_sketches::add(subtree& node, const key_range& covered, const key_rang
     }
     if (node.changes_left == 0) {
         key_sketch fresh;
-        if (work_ >= sketched_entries_a_turn || !add_parts(node, covered, covered, fresh)) {
+        if (work_ >= sketched_entries_an_attempt || !add_parts(node, covered, covered, fresh)) {
             return false;
         }
         node.sketch = fresh;
@@ -90,7 +90,7 @@ bool range_sketches::add(subtree& node, const key_range& covered, const key_rang
 bool range_sketches::add_parts(subtree& node, const key_range& covered, const key_range& wanted,
                                key_sketch& sum) {
     if (node.children.empty()) {
-        if (work_ >= sketched_entries_a_turn) {
+        if (work_ >= sketched_entries_an_attempt) {
             return false;
         }
         for (const merkle_tree::entry& each : tree_.entries(wanted)) {

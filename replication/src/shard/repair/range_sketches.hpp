@@ -37,6 +37,9 @@ namespace phoenix::replication {
 
 class range_sketches {
 public:
+    /// The steps of background work for a call of of() that returns nothing.
+    static constexpr std::size_t steps_per_attempt = 2000;
+
     /// `tree` must outlive the sketches.
     explicit range_sketches(const merkle_tree& tree) noexcept : tree_(tree) {}
 

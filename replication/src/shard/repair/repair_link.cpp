@@ -1,6 +1,7 @@
 #include "shard/repair/repair_link.hpp"
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/turn_budget.hpp>
 
 #include <exception>
 #include <limits>
@@ -8,9 +9,14 @@
 namespace phoenix::replication {
 
 bool shared_index::update(std::uint64_t changes) {
-    const std::uint64_t before = index.work();
-    const bool is_done = index.update(budget.spend(0) ? 0 : bytes_a_turn, changes);
-    static_cast<void>(budget.spend(index.work() - before));
+    if (spent_turn == loop.statistics().turns) {
+        return index.update(0, changes);
+    }
+    net::background_slice time = index.background();
+    const bool is_done = index.update(time, changes);
+    if (!is_done) {
+        spent_turn = loop.statistics().turns;
+    }
     return is_done;
 }
 
@@ -50,11 +56,9 @@ net::task<> repair_link::until_hashed() {
             net::throw_error(net::errc::canceled, "the link has closed");
         }
         resumed_ = context_.loop.backend().now();
-        if (is_member_) {
-            // Members compare the hashes of the round. But objects that were erased since then have changed the tree.
-            index().tree().update(shared_index::bytes_a_turn);
-        }
-        if (is_member_ ? index().tree().is_up_to_date() : index_->update(changes_)) {
+        // Members compare the hashes of the round. But objects that were erased since then have changed the tree.
+        net::background_slice time = index().background();
+        if (is_member_ ? index().update_tree(time) : index_->update(changes_)) {
             co_return;
         }
         stop_timing();

@@ -10,7 +10,6 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/protocol.hpp>
 
@@ -32,18 +31,17 @@ namespace phoenix::replication {
 
 /// An index that several tasks update. However many they are, together they hash only a little in each turn.
 struct shared_index {
-    /// Hashing this many bytes takes about 0.1 ms.
-    static constexpr std::size_t bytes_a_turn = 64UL * 1024;
-
     template <class... Arguments>
     explicit shared_index(const net::loop& owner, Arguments&&... arguments)
-        : index(std::forward<Arguments>(arguments)...), budget(owner, bytes_a_turn) {}
+        : index(std::forward<Arguments>(arguments)...), loop(owner) {}
 
     /// Hashes for the rest of this turn. Returns true if the index covers all changes up to number `changes`.
     [[nodiscard]] bool update(std::uint64_t changes);
 
     state_index index;
-    net::turn_budget budget;
+    const net::loop& loop;
+    /// The last turn in which the time for hashing has run out.
+    std::optional<std::uint64_t> spent_turn;
 };
 
 /// The state that the links of a shard share.

@@ -18,6 +18,9 @@ constexpr std::size_t large_bytes = 64UL * 1024;
 /// The tree gets this share of each update(), in bytes, even if the objects have used up the budget.
 constexpr std::size_t tree_bytes_min = 4096;
 
+/// The bytes that are hashed between two looks at the clock, in about 25 us.
+constexpr std::size_t unchecked_hash_bytes = 16UL * 1024;
+
 [[nodiscard]] std::uint64_t first_word(const digest256& hash) noexcept {
     std::uint64_t word = 0;
     std::memcpy(&word, hash.data(), sizeof(word));
@@ -95,6 +98,22 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
     }
     PHOENIX_ASSERT(tree_.size() <= rows_.size(), "each object is counted once", tree_.size(), rows_.size());
     left.spend(tree_.update(std::max(left.bytes(), tree_bytes_min)));
+    return tree_.is_up_to_date();
+}
+
+bool state_index::update(net::background_slice& time, std::uint64_t changes) {
+    for (time.begin();;) {
+        const std::uint64_t before = work_;
+        const bool is_done = update(unchecked_hash_bytes, changes);
+        if (time.spend(steps_for_hashing(work_ - before)) || is_done) {
+            return is_done;
+        }
+    }
+}
+
+bool state_index::update_tree(net::background_slice& time) {
+    while (!tree_.is_up_to_date() && !time.spend(steps_for_hashing(tree_.update(unchecked_hash_bytes)))) {
+    }
     return tree_.is_up_to_date();
 }
 

@@ -16,6 +16,7 @@
 // kept only once. Use only on the store's thread.
 #pragma once
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
 
@@ -85,6 +86,20 @@ public:
     /// to number `changes` (object_store::changes).
     bool update(std::size_t bytes = std::numeric_limits<std::size_t>::max(),
                 std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
+
+    /// The same, but stops when `time` runs out.
+    bool update(net::background_slice& time, std::uint64_t changes);
+
+    /// Updates only the tree, until `time` runs out. Returns true if it is up to date.
+    bool update_tree(net::background_slice& time);
+
+    /// Returns a slice for background work on the index.
+    [[nodiscard]] net::background_slice background() const noexcept { return objects_.background(); }
+
+    /// Returns the steps of background work for hashing some bytes.
+    [[nodiscard]] static constexpr std::size_t steps_for_hashing(std::size_t bytes) noexcept {
+        return net::background_slice::steps_for_bytes(2 * bytes);
+    }
 
     /// Returns the totals::scope that the next update() will establish.
     [[nodiscard]] std::uint64_t find_scope() const;

@@ -115,7 +115,10 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
 void replicator::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
     const auto found = links_.find(id);
     PHOENIX_ASSERT(found != links_.end(), "frames are received on links that are up", id);
-    acks_.agenda().wake(found->second.peer);
+    // A batch usually needs only the timer of its ack. In the other cases, its receiver wakes the link.
+    if (frame.kind() != frame_kind::batch) {
+        acks_.agenda().wake(found->second.peer);
+    }
     receive_on(now, found->second, frame);
     check();
 }
@@ -125,6 +128,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     switch (frame.kind()) {
     case frame_kind::batch:
         sources_.data_received(now, link.peer);
+        own_.pacer().note_peer_batch(now);
         return link.receiver.receive_batch(now, frame);
     case frame_kind::batch_part:
         sources_.data_received(now, link.peer);
@@ -204,6 +208,7 @@ void replicator::receive_ack_request(net::monotonic_time now, link_state& from) 
 
 void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
+    origins_ticked_ = joined().size();
     // The rare cases come first, since they may add changes to the open batch.
     wake_at(rejoin_.serve(now));
     close_batch_if_due(now);
@@ -217,10 +222,26 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
     note_changes(now);
     trim_log(now);
     serve_large_values(now);
+    out.clear();
+    hand_over_output(out);
+}
+
+void replicator::send_batches(net::monotonic_time now, protocol_output& out) {
+    close_batch_if_due(now);
+    wake_links(now);
+    if (!acks_.agenda().awake().empty()) {
+        serve_links(now);
+    }
+    serve_large_values(now);
+    if (!out_.empty()) {
+        hand_over_output(out);
+    }
+}
+
+void replicator::hand_over_output(protocol_output& out) {
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
-    out.clear();
     swap(out, out_);
     check();
 }
@@ -230,7 +251,7 @@ void replicator::close_batch_if_due(net::monotonic_time now) {
     if (has_uncounted_lag()) {
         own_.close(now);
     }
-    wake_at(own_.close_if_due(now, own_.is_open() ? own_in_flight() : in_flight::nothing));
+    batch_due_ = own_.close_if_due(now, own_.is_open() ? own_in_flight() : in_flight::nothing);
 }
 
 void replicator::wake_links(net::monotonic_time now) {
@@ -274,6 +295,10 @@ void replicator::serve_links(net::monotonic_time now) {
 }
 
 net::monotonic_time replicator::next_tick() const noexcept {
+    return std::min(tick_due(), batch_due_);
+}
+
+net::monotonic_time replicator::tick_due() const noexcept {
     return std::min(next_tick_, acks_.next_due());
 }
 
@@ -514,7 +539,7 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     for (const codec::frame& each : frames) {
         joiner.join(each);
     }
-    const std::vector<std::size_t>& changed = joiner.changed();
+    const std::vector<std::size_t> changed = joiner.changed();
     if (!joiner.dropped().empty()) {
         out_.log(net::log_level::warning, "entry_dropped",
                  fmt::format("the journal has a batch of node {} with an invalid entry: {}",
@@ -530,7 +555,11 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     if (!joiner.dropped().empty() || !are_within(frames, options_.frames)) {
         joined_.skip_log(origin, head.last);
     } else {
-        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
+        batch_frames logged;
+        for (codec::frame& each : frames) {
+            logged.emplace_back(std::move(each));
+        }
+        joined_.append(origin, {head.first, head.last, std::move(logged), 0, now, objects_.self().node,
                                 nullptr, changed.size()});
     }
     joined_.add_dots(origin, head.last_dot, joiner.restored());

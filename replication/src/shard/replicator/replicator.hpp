@@ -94,15 +94,34 @@ public:
     /// batch with these changes arrives in time, this node sends them in a batch of its own.
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
 
-    /// Must also be called after changes in the store. An error while serving one peer fails only that peer's link.
+    /// This or send_batches() must be called after changes in the store. An error while serving one peer fails only that
+    /// peer's link.
     void tick(net::monotonic_time now, protocol_output& out) override;
 
+    /// The earlier of tick_due() and batch_due().
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    /// The time of the next work that needs tick().
+    [[nodiscard]] net::monotonic_time tick_due() const noexcept;
+
+    /// The time at which the open batch must be closed, for which send_batches() suffices.
+    [[nodiscard]] net::monotonic_time batch_due() const noexcept { return batch_due_; }
 
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return options().bulk_window(); }
 
     /// One page of relayed acks, at 24 bytes for each entry.
     [[nodiscard]] std::uint64_t control_window() const noexcept override { return 24 * page_entries; }
+
+    // --- The part of a tick that cannot wait after a change or a batch.
+
+    /// Closes the open batch if it is due, and sends the new batches to the peers that take them from this node. A tick
+    /// must follow eventually. Precondition: `out` is empty, and needs_tick() is false.
+    void send_batches(net::monotonic_time now, protocol_output& out);
+
+    /// True if a rare case (rejoiner.hpp) or an incoming transfer must be served before batches and acks are sent.
+    [[nodiscard]] bool needs_tick() const noexcept {
+        return incoming_.is_active() || !rejoin_.uncovered().is_empty() || context_.marks.has_kept() ||
+               joined().size() != origins_ticked_;
+    }
 
     // --- Local changes.
 
@@ -270,6 +289,7 @@ private:
     [[nodiscard]] std::uint64_t last_unneeded(const crdt::replica_id& origin) const noexcept;
     /// Does a step of the background work for large values.
     void serve_large_values(net::monotonic_time now);
+    void hand_over_output(protocol_output& out);
 
     [[nodiscard]] bool is_sending_transfer() const noexcept;
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
@@ -300,11 +320,14 @@ private:
     std::vector<peer_link*> watched_;
     /// The revision of the joined vector at the last wake_links().
     std::uint64_t offered_ = 0;
+    /// The number of origins when the last tick began.
+    std::size_t origins_ticked_ = 0;
     /// The number of links whose lag is above the limit.
     std::size_t lagging_ = 0;
     net::monotonic_time next_trim_{};
     net::monotonic_time next_note_{};
     net::monotonic_time next_tick_ = net::no_deadline;
+    net::monotonic_time batch_due_ = net::no_deadline;
     net::monotonic_time spares_kept_until_{};
 };
 

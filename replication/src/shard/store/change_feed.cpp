@@ -1,19 +1,19 @@
 #include "shard/store/change_feed.hpp"
 
+#include <phoenix/replication/detail/scope_exit.hpp>
+
 #include <algorithm>
 #include <iterator>
+#include <numeric>
 #include <utility>
 
 namespace phoenix::replication {
 
 namespace {
 
-// Bounds for the work at the beginning of one round.
-constexpr std::size_t scan_steps_per_round = 4096;
-constexpr std::size_t copied_per_round = 256;
-/// An object counts as one more copy for each time that it has this size.
-constexpr std::size_t bytes_per_copy = 1024;
-constexpr std::size_t expiries_per_round = 512;
+// The steps (net::background_slice) for copying a small object, and for queuing its expiry.
+constexpr std::size_t steps_per_copy = 8;
+constexpr std::size_t steps_per_expiry = 4;
 
 constexpr std::uint32_t no_notification = std::numeric_limits<std::uint32_t>::max();
 
@@ -126,35 +126,45 @@ subscription change_feed::watch(const object_type& type, std::string key, change
     return start(std::move(added));
 }
 
-subscription change_feed::watch(detail::follow_request request, detail::patch_callback callback) {
-    if (objects_->is_unread()) {
-        return postpone([=, this] { return watch(request, callback); });
+subscription change_feed::report(detail::follow_request request) {
+    if (!request.is_prefix && objects_->is_unread()) {
+        return postpone([=, this] { return report(request); });
     }
-    auto added = std::make_shared<watcher>();
-    added->on_loaded = std::exchange(request.on_loaded, nullptr);
-    const auto notify = std::make_shared<detail::patch_callback>(std::move(callback));
-    if (const stored_object* const found = objects_->find_object(*request.type, request.key)) {
-        const std::uint64_t now = time_for(*found);
-        const detail::shared_patch first = std::make_shared<detail::object_patch>(
-            detail::object_patch{request.key, request.snapshot(*found), true, {}, now, now});
-        added->begin = [notify, first] {
-            (*notify)(first);
-        };
+    topic& reported = open_topic(*request.type, request.key, request.is_prefix, true);
+    reported.snapshot = request.snapshot;
+    reported.make_source = request.make_source;
+    std::shared_ptr<source_table> sources = reported.sources.lock();
+    if (sources == nullptr) {
+        reported.sources = sources = std::make_shared<source_table>();
     }
-    added->changes =
-        follow(std::move(request), [own = added.get(), notify](const detail::shared_patch& next) {
-            try {
-                if (const std::function<void()> begin = std::exchange(own->begin, nullptr)) {
-                    begin();
+    const prefix_walk walk = prefix_walk::in_any_order(*request.type, request.key);
+    const auto search = std::make_shared<scan>(scan{.known = walk, .request = std::move(request)});
+    if (search->request.is_prefix) {
+        scans_.push_back(search);
+    } else {
+        if (const stored_object* const object = objects_->find_object(*reported.type, reported.key)) {
+            close(*object);
+            next_.push_back(first_event(search, *object));
+        }
+        if (search->request.on_loaded) {
+            defer([weak = std::weak_ptr(search)] {
+                // The first event holds the search only until it is delivered.
+                if (const std::shared_ptr<scan> alive = weak.lock()) {
+                    alive->request.on_loaded();
                 }
-            } catch (...) {
-                // The subscriber's copy must not miss a patch.
-                (*notify)(next);
-                throw;
-            }
-            (*notify)(next);
-        });
-    return start(std::move(added));
+            });
+        }
+    }
+    last_follow_ = sequence_;
+    wake_();
+    return reported.listeners.add([search, sources, since = sequence_](const event& next) {
+        const notification& cause = next.cause;
+        if (next.is_greeting            ? cause.only_for == search
+            : search->request.is_prefix ? search->known.has_passed(cause.index, cause.key)
+                                        : cause.sequence > since) {
+            search->request.on_event(next.value, next.difference);
+        }
+    });
 }
 
 [[gnu::cold]] subscription change_feed::postpone(std::function<subscription()> subscribe) {
@@ -242,7 +252,7 @@ void change_feed::sweep() {
     }
     for (auto next = topics_.begin(); next != topics_.end();) {
         topic& each = *next++;
-        if (each.subscribers.is_over() && each.followers.is_over() &&
+        if (each.subscribers.is_over() && each.followers.is_over() && each.sources.expired() &&
             std::ranges::count(notified_, &each) == 0) {
             erase_topic(each);
         }
@@ -277,7 +287,7 @@ const change_feed::topic* change_feed::find_followed(const stored_object& object
     const topic* found = nullptr;
     if (object.is_watched()) {
         for_each_topic(object.type(), object.key(),
-                       [&](const topic& each) { found = each.followers.empty() ? found : &each; });
+                       [&](const topic& each) { found = each.needs_patches() ? &each : found; });
     }
     return found;
 }
@@ -289,31 +299,63 @@ std::uint64_t change_feed::time_for(const stored_object& object) const {
 }
 
 change_feed::notification& change_feed::touch(const stored_object& object) {
-    if (object.index() >= open_.size()) {
-        open_.resize(object.index() + 1, no_notification);
-    }
     const std::uint64_t now = time_for(object);
-    std::uint32_t& position = open_[object.index()];
     const auto can_extend = [&](const notification& open) {
-        // A join without an effect leaves a notification, but no object that follow() could have closed.
-        return open.index == object.index() && open.type == &object.type() &&
+        // A join without an effect leaves a notification, but no object that a new subscriber could have closed.
+        return open.index == object.index() && open.type == &object.type() && open.only_for == nullptr &&
                std::string_view(open.key) == object.key() &&
-               (open.patch != nullptr || open.sequence > last_follow_ || find_followed(object) == nullptr);
+               (open.sequence > last_follow_ || !object.is_watched() || open.here || open.elsewhere);
     };
-    if (position >= next_.size() || !can_extend(next_[position])) {
-        notification added{&object.type(), crdt::short_string(object.key()), object.index()};
-        if (find_followed(object) != nullptr) {
-            added.patch = std::make_shared<detail::object_patch>();
-            added.patch->key = object.key();
-            added.patch->first_time = now;
-        }
-        next_.push_back(std::move(added));
-        position = static_cast<std::uint32_t>(next_.size() - 1);
-    }
-    notification& open = next_[position];
+    const std::uint32_t position = object.index() < open_.size() ? open_[object.index()] : no_notification;
+    notification& open = position < next_.size() && can_extend(next_[position])
+                             ? next_[position]
+                             : open_notification(object, now);
     open.sequence = ++sequence_;
     open.time = now;
     return open;
+}
+
+change_feed::notification& change_feed::open_notification(const stored_object& object, std::uint64_t now) {
+    const std::size_t index = object.index();
+    if (index >= open_.size()) {
+        open_.resize(index + 1, no_notification);
+    }
+    bool needs_patch = false;
+    detail::any_event_source::factory make_source = nullptr;
+    if (object.is_watched()) {
+        for_each_topic(object.type(), object.key(), [&](const topic& each) {
+            needs_patch = needs_patch || each.needs_patches();
+            make_source = each.sources.expired() ? make_source : each.make_source;
+        });
+    }
+    notification added{&object.type(), crdt::short_string(object.key()), index};
+    if (needs_patch) {
+        added.patch = std::make_shared<detail::object_patch>();
+        added.patch->key = object.key();
+        added.patch->first_time = now;
+    }
+    if (make_source != nullptr && object.type().plain() != nullptr) {
+        last_states_.resize(std::max(last_states_.size(), index + 1));
+        added.before = std::make_unique<earlier_state>();
+        added.before->time = now;
+        added.before->source =
+            make_source(previous_ != nullptr ? previous_->find_object(object.type(), object.key()) : &object);
+    }
+    notification& open = next_.emplace_back(std::move(added));
+    open_[index] = static_cast<std::uint32_t>(next_.size() - 1);
+    if (open.before != nullptr) {
+        if (earlier_state* const last = std::exchange(last_states_[index], open.before.get())) {
+            last->next = open.before.get();
+        }
+    }
+    return open;
+}
+
+void change_feed::end_changes(const stored_object& object) noexcept {
+    close(object);
+    if (object.index() < last_states_.size() && last_states_[object.index()] != nullptr) {
+        std::exchange(last_states_[object.index()], nullptr)->is_erased = true;
+    }
 }
 
 void change_feed::close(const stored_object& object) noexcept {
@@ -380,7 +422,7 @@ void change_feed::cleaned(const stored_object& object, cleanup_kind kind, const 
 }
 
 void change_feed::erasing(const stored_object& object) noexcept {
-    close(object);
+    end_changes(object);
     deadlines_.erase(object.index());
     expired_.erase(object.index());
 }
@@ -396,6 +438,8 @@ void change_feed::replace_store(object_store& next) noexcept {
     }
     try {
         observe();
+        previous_ = &previous;
+        const scope_exit at_end([this] { previous_ = nullptr; });
         record_differences(previous);
         wake_();
     } catch (...) {
@@ -417,7 +461,7 @@ void change_feed::record_differences(const object_store& previous) {
                 vanished.patch->delta = old->type().create_delta();
                 vanished.patch->is_replacement = true;
             }
-            close(*old);
+            end_changes(*old);
         }
     }
     for (std::size_t index = 0; index < objects_->indices(); ++index) {
@@ -463,7 +507,8 @@ std::optional<std::uint64_t> change_feed::check_deadlines() {
             }
         }
     }
-    for (std::size_t left = expiries_per_round; left > 0; --left) {
+    net::background_slice slice = objects_->background();
+    do {
         const std::optional<std::size_t> index = deadlines_.pop(now);
         if (!index) {
             return deadlines_.size() > 0 ? std::optional(deadlines_.earliest() - now) : std::nullopt;
@@ -474,18 +519,24 @@ std::optional<std::uint64_t> change_feed::check_deadlines() {
         } else {
             record(object, cross);
         }
-    }
+    } while (!slice.spend(steps_per_expiry));
     return 0;
 }
 
 // --- Delivery.
 
 void change_feed::begin_round() {
+    // Sorting the positions is much faster than moving the notifications.
+    order_.resize(next_.size());
+    std::iota(order_.begin(), order_.end(), 0);
+    if (!std::ranges::is_sorted(next_, {}, &notification::sequence)) {
+        std::ranges::sort(order_, {}, [this](std::uint32_t each) { return next_[each].sequence; });
+    }
     is_delivering_ = true;
     due_.swap(next_);
     due_calls_.swap(deferred_);
     std::ranges::reverse(due_calls_);
-    std::ranges::sort(due_, std::greater(), &notification::sequence);
+    delivered_ = 0;
     while (!scans_.empty()) {
         const std::shared_ptr<scan> search = scans_.front().lock();
         scans_.pop_front();
@@ -517,10 +568,15 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
     prefix_walk cursor = search->known;
     decltype(scan::sliced) sliced;
     std::vector<notification> found;
-    for (std::size_t budget = scan_steps_per_round, copied = 0; copied < copied_per_round && !sliced;) {
-        const stored_object* const object = cursor.next(objects_->table(), budget);
+    net::background_slice slice = objects_->background();
+    // Each round makes progress, even if other work has spent the budget.
+    for (std::size_t steps = 0; !sliced && !cursor.is_done() && (steps == 0 || !slice.spend(steps));) {
+        constexpr std::size_t visits_max = 64;
+        std::size_t visits_left = visits_max;
+        const stored_object* const object = cursor.next(objects_->table(), visits_left);
+        steps = std::max<std::size_t>(visits_max - visits_left, 1);
         if (object == nullptr) {
-            break;
+            continue;
         }
         if (request.type == nullptr) {
             track_deadline(*object, search->began);
@@ -528,18 +584,19 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
         }
         objects_->set_watched(object->index(), true);
         std::unique_ptr<object_delta> state;
+        steps += steps_per_copy;
         if (request.first == detail::first_state::sliced && object->is_large(crdt::slice_purpose::transfer)) {
             sliced.emplace(object->key(), crdt::slice_cursor(crdt::slice_purpose::transfer));
             state = request.type->create_delta();
         } else if (request.first != detail::first_state::omitted) {
-            state = request.snapshot(*object);
-            copied += object->heap_bytes({}) / bytes_per_copy;
+            state = request.on_event ? nullptr : request.snapshot(*object);
+            steps += net::background_slice::steps_for_bytes(object->heap_bytes({}) / 2);
         }
-        found.push_back(first_patch(search, *object, std::move(state), true));
-        ++copied;
+        found.push_back(request.on_event ? first_event(search, *object)
+                                         : first_patch(search, *object, std::move(state), true));
     }
     // The copies come last, since the round may erase an earlier object with the same key.
-    due_.insert(due_.begin(), std::move_iterator(found.rbegin()), std::move_iterator(found.rend()));
+    due_.insert(due_.end(), std::move_iterator(found.begin()), std::move_iterator(found.end()));
     search->advanced = std::move(cursor);
     search->sliced = std::move(sliced);
 }
@@ -553,7 +610,7 @@ void change_feed::continue_slices(const std::shared_ptr<scan>& search) {
         crdt::byte_writer encoded(crdt::large_strings::shared);
         slice->write_state(encoded);
         cursor.adapt(encoded.size());
-        due_.insert(due_.begin(), first_patch(search, *object, search->request.snapshot(*slice), false));
+        due_.push_back(first_patch(search, *object, search->request.snapshot(*slice), false));
     }
     if (object == nullptr || cursor.is_done) {
         search->sliced.reset();
@@ -575,14 +632,96 @@ change_feed::notification change_feed::first_patch(const std::shared_ptr<scan>& 
             .only_for = search};
 }
 
-void change_feed::notify(const notification& next, const error_handler& failed) {
+change_feed::notification change_feed::first_event(const std::shared_ptr<scan>& search,
+                                                   const stored_object& object) {
+    notification first{.type = &object.type(),
+                       .key = crdt::short_string(object.key()),
+                       .index = object.index(),
+                       .sequence = ++sequence_,
+                       .time = time_for(object),
+                       .only_for = search,
+                       .before = std::make_unique<earlier_state>()};
+    first.before->source = search->request.make_source(&object);
+    first.before->time = first.time;
+    return first;
+}
+
+void change_feed::notify_listeners(notification& next, const stored_object* object,
+                                   const error_handler& failed) {
+    const bool keeps_copy = next.type->plain() == nullptr;
+    const bool is_first = next.only_for != nullptr;
+    if (next.before == nullptr && (!keeps_copy || is_first || next.patch == nullptr)) {
+        return;
+    }
+    const std::string_view key = next.key;
+    const scope_exit at_end([this] { notified_tables_.clear(); });
+    detail::any_event_source::factory make_source = nullptr;
+    std::shared_ptr<detail::any_event_source> copy;
+    std::size_t entries = 0;
+    for (const topic* const each : notified_) {
+        if (std::shared_ptr<source_table> table = each->sources.lock()) {
+            make_source = each->make_source;
+            if (const auto found = table->find(key); found != table->end()) {
+                copy = found->second;
+                ++entries;
+            }
+            notified_tables_.push_back(std::move(table));
+        }
+    }
+    if (make_source == nullptr) {
+        return;
+    }
+    bool is_greeting = false;
+    const auto call_all = [&](const void* value, const void* difference) {
+        for (topic* const each : notified_) {
+            each->listeners.call({next, value, difference, is_greeting}, failed);
+        }
+    };
+    const detail::event_callback notify_all = std::cref(call_all);
+
+    bool needs_entry = false;
+    if (next.before == nullptr) {
+        // If a search has yet to find the object, nobody gets these events, and its first state replaces the copy.
+        copy = copy != nullptr ? copy : make_source(nullptr);
+        copy->apply(*next.patch, notify_all);
+        needs_entry = !copy->is_bottom();
+    } else {
+        earlier_state& before = *next.before;
+        std::unique_ptr<detail::any_event_source> present;
+        if (!is_first && before.next == nullptr) {
+            present = make_source(before.is_erased ? nullptr : object);
+        }
+        detail::any_event_source& after = is_first  ? *before.source
+                                          : present ? *present
+                                                    : *before.next->source;
+        // Even a first state can bring news for the other subscribers: its deadline may have passed.
+        after.succeed(copy != nullptr ? *copy : *before.source,
+                      copy != nullptr ? copy->is_hidden() : entries > 0, key, before.time, next.time,
+                      notify_all);
+        if (is_first) {
+            is_greeting = true;
+            after.greet(key, notify_all);
+        }
+        needs_entry = keeps_copy ? !after.is_bottom() : after.is_hidden();
+        copy = keeps_copy ? std::move(before.source) : nullptr;
+    }
+    if (is_first || entries != (needs_entry ? notified_tables_.size() : 0)) {
+        for (const std::shared_ptr<source_table>& table : notified_tables_) {
+            if (needs_entry) {
+                table->insert_or_assign(std::string(key), copy);
+            } else if (const auto found = table->find(key); found != table->end()) {
+                table->erase(found);
+            }
+        }
+    }
+}
+
+void change_feed::notify(notification& next, const error_handler& failed) {
+    if (next.index < last_states_.size() && last_states_[next.index] == next.before.get()) {
+        last_states_[next.index] = nullptr;
+    }
     std::size_t hint = next.index;
-    objects_->table().locate(*next.type, next.key, hint);
-    const stored_object* const found = objects_->find_object(*next.type, next.key);
-    // Subscribers get a typed_object, which also shows the changes that their callbacks make.
-    const bool has_event = next.here || next.elsewhere || next.crosses_deadline;
-    const stored_object* const stored =
-        found != nullptr && has_event ? &objects_->unpack(found->index()) : found;
+    const stored_object* stored = objects_->table().find(*next.type, next.key, hint);
     notified_.clear();
     for_each_topic(*next.type, next.key, [this](topic& each) { notified_.push_back(&each); });
     if (stored != nullptr && next.type->is_expirable()) {
@@ -594,8 +733,22 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
         }
     }
 
+    // Subscribers get a typed_object, which also shows the changes that their callbacks make. Events need none.
+    const bool has_event =
+        (next.here || next.elsewhere || next.crosses_deadline) &&
+        (!to_all_.empty() || !to_changes_elsewhere_.empty() ||
+         std::ranges::any_of(notified_, [](const topic* each) { return !each->subscribers.empty(); }));
+    if (stored != nullptr && has_event) {
+        stored = &objects_->unpack(stored->index());
+    }
+    const bool is_watched = stored != nullptr && stored->is_watched();
+
     if (next.patch != nullptr) {
         next.patch->last_time = next.time;
+    }
+    // These come first, since they may copy the object, which any callback may change.
+    notify_listeners(next, stored, failed);
+    if (next.patch != nullptr) {
         for (topic* const each : notified_) {
             each->followers.call(next, failed);
         }
@@ -604,33 +757,34 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
         const std::unique_ptr<unpacked_object> erased =
             stored == nullptr ? next.type->create(next.key) : nullptr;
         const stored_object& object = stored != nullptr ? *stored : *erased;
-        const change event{object, next.here, next.elsewhere,
-                           !object.is_removed() && object.deadline() <= next.time};
-        to_all_.call(event, failed);
-        if (event.elsewhere) {
-            to_changes_elsewhere_.call(event, failed);
+        const change seen{object, next.here, next.elsewhere,
+                          !object.is_removed() && object.deadline() <= next.time};
+        to_all_.call(seen, failed);
+        if (seen.elsewhere) {
+            to_changes_elsewhere_.call(seen, failed);
         }
         for (topic* const each : notified_) {
-            each->subscribers.call(event, failed);
+            each->subscribers.call(seen, failed);
         }
     }
 
     bool has_topic = false;
     for (topic* const each : notified_) {
-        if (each->subscribers.empty() && each->followers.empty()) {
+        if (each->subscribers.empty() && each->followers.empty() && each->sources.expired()) {
             erase_topic(*each);
         } else {
             has_topic = true;
         }
     }
     notified_.clear();
-    if (stored != nullptr && stored->is_watched() && !has_topic) {
-        objects_->set_watched(stored->index(), watches(*stored));
+    if (is_watched && !has_topic) {
+        objects_->set_watched(hint, watches(objects_->at(hint)));
     }
 }
 
 void change_feed::end_round(const error_handler& failed) {
     is_delivering_ = false;
+    due_.clear();
     at_round_end_.call({}, failed);
     if (constexpr std::size_t kept_max = 4096; due_.capacity() > kept_max) {
         due_.shrink_to_fit();
@@ -654,16 +808,16 @@ void change_feed::deliver(const error_handler& failed, std::size_t count) {
         if (!is_delivering_) {
             begin_round();
         }
-        for (; !due_.empty() && count > 0; --count) {
-            const notification next = std::move(due_.back());
-            due_.pop_back();
+        for (; delivered_ < due_.size() && count > 0; --count) {
+            const std::size_t position = delivered_++;
+            notification next = std::move(due_[position < order_.size() ? order_[position] : position]);
             notify(next, failed);
         }
     } catch (...) {
         lost_ = std::current_exception();
         wake_();
     }
-    for (; due_.empty() && !due_calls_.empty() && count > 0; --count) {
+    for (; delivered_ >= due_.size() && !due_calls_.empty() && count > 0; --count) {
         const std::function<void()> call = std::move(due_calls_.back());
         due_calls_.pop_back();
         try {
@@ -672,7 +826,7 @@ void change_feed::deliver(const error_handler& failed, std::size_t count) {
             failed(std::current_exception());
         }
     }
-    if (due_.empty() && due_calls_.empty()) {
+    if (delivered_ >= due_.size() && due_calls_.empty()) {
         end_round(failed);
     }
 }
@@ -682,8 +836,8 @@ subscription detail::watch(change_feed& changes, const object_type& type, std::s
     return changes.watch(type, std::move(key), std::move(callback), std::move(on_loaded));
 }
 
-subscription detail::watch(change_feed& changes, follow_request request, patch_callback callback) {
-    return changes.watch(std::move(request), std::move(callback));
+subscription detail::report(change_feed& changes, follow_request request) {
+    return changes.report(std::move(request));
 }
 
 subscription detail::follow(change_feed& changes, follow_request request, patch_callback callback) {

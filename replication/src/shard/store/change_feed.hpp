@@ -66,8 +66,11 @@ public:
     [[nodiscard]] subscription watch(const object_type& type, std::string key, change_callback callback,
                                      std::function<void()> on_loaded);
 
-    /// Like follow() for one key, but the patches start from bottom, and follow_request::on_loaded is called.
-    [[nodiscard]] subscription watch(detail::follow_request request, detail::patch_callback callback);
+    /// Subscribes to events (detail::events_of). All subscribers of an object share the work on each of its changes.
+    ///
+    /// For a type with a plain form, the feed copies the state before the first change of a round, and compares it with
+    /// the state afterwards. Other states may be too large for that, so one copy of each follows its patches.
+    [[nodiscard]] subscription report(detail::follow_request request);
 
     /// Calls `callback` once, at the end of the next round. By then, all earlier changes have been delivered.
     void defer(std::function<void()> callback);
@@ -116,6 +119,20 @@ private:
         std::optional<std::pair<std::string, crdt::slice_cursor>> sliced = {};
     };
 
+    /// The state of an object with a plain form before the changes of a notification.
+    struct earlier_state : net::detail::pooled {
+        std::unique_ptr<detail::any_event_source> source;
+        /// The state after these changes is that of `next`, or else bottom if the object was erased, or else the
+        /// present one. `next` belongs to a later notification.
+        earlier_state* next = nullptr;
+        bool is_erased = false;
+        std::uint64_t time = 0;
+    };
+
+    /// By key: the copies that follow their objects. For a type with a plain form, it has a null entry for each hidden
+    /// object instead (any_event_source::is_hidden). The subscribers of a topic own its table.
+    using source_table = std::map<std::string, std::shared_ptr<detail::any_event_source>, std::less<>>;
+
     /// Consecutive changes of one object. The object may be erased before they are delivered.
     struct notification {
         const object_type* type;
@@ -129,8 +146,19 @@ private:
         bool crosses_deadline = false;
         /// Null if the object has no followers.
         std::shared_ptr<detail::object_patch> patch = {};
-        /// If set, the patch has the first state for this subscriber, and concerns no other.
+        /// If set, the patch or `before` has the first state for this subscriber.
         std::shared_ptr<const scan> only_for = {};
+        /// Null if there are no subscribers to events that need it.
+        std::unique_ptr<earlier_state> before = {};
+    };
+
+    /// The arguments of a detail::event_callback.
+    struct event {
+        const notification& cause;
+        const void* value;
+        const void* difference;
+        /// True if the event is the first state for notification::only_for.
+        bool is_greeting;
     };
 
     /// The subscribers of one key or prefix.
@@ -142,7 +170,15 @@ private:
         decltype(detail::follow_request::snapshot) snapshot = nullptr;
         callback_list<change> subscribers = {};
         callback_list<notification> followers = {};
+        callback_list<event> listeners = {};
+        /// Expired if there are no listeners.
+        std::weak_ptr<source_table> sources = {};
+        detail::any_event_source::factory make_source = nullptr;
         std::list<topic>::iterator position = {};
+
+        [[nodiscard]] bool needs_patches() const noexcept {
+            return !followers.empty() || (type->plain() == nullptr && !sources.expired());
+        }
     };
 
     /// A subscriber of watch().
@@ -165,6 +201,9 @@ private:
     void erasing(const stored_object& object) noexcept override;
     [[nodiscard]] bool watches(const stored_object& object) const noexcept override;
     [[nodiscard]] object_delta* delta_for(const stored_object& object) override;
+
+    void discarding(const stored_object& object) noexcept override { end_changes(object); }
+
     void replaced(const stored_object& object) noexcept override;
     void cleaned(const stored_object& object, cleanup_kind kind, const crdt::byte_source& stable,
                  const crdt::dot_vector& watermark) noexcept override;
@@ -182,17 +221,20 @@ private:
     void sweep();
     template <class Visit>
     void for_each_topic(const object_type& type, std::string_view key, Visit visit) const;
-    /// Returns one of the object's topics that has followers, or null.
+    /// Returns one of the object's topics that needs patches, or null.
     [[nodiscard]] const topic* find_followed(const stored_object& object) const noexcept;
 
     // --- Recording.
     /// Returns the notification that collects the object's changes, and marks it as the latest.
     [[nodiscard]] notification& touch(const stored_object& object);
+    [[nodiscard]] notification& open_notification(const stored_object& object, std::uint64_t now);
     /// Makes the object's next change begin another notification.
     void close(const stored_object& object) noexcept;
     /// Calls record(notification), and keeps its exception for deliver().
     template <class Record>
     void record(const stored_object& object, Record record) noexcept;
+    /// Like close(), for an object that leaves the store.
+    void end_changes(const stored_object& object) noexcept;
     void record_differences(const object_store& previous);
     [[nodiscard]] std::uint64_t time_for(const stored_object& object) const;
     /// Watches the deadline of an object whose subscribers know its state at the cluster time `reported`.
@@ -205,7 +247,11 @@ private:
     void continue_slices(const std::shared_ptr<scan>& search);
     [[nodiscard]] notification first_patch(const std::shared_ptr<scan>& search, const stored_object& object,
                                            std::unique_ptr<object_delta> state, bool is_replacement);
-    void notify(const notification& next, const error_handler& failed);
+    /// Returns the notification that gives an object to a new subscriber to events.
+    [[nodiscard]] notification first_event(const std::shared_ptr<scan>& search, const stored_object& object);
+    void notify(notification& next, const error_handler& failed);
+    /// `object` is the present one with the key of the notification, or null.
+    void notify_listeners(notification& next, const stored_object* object, const error_handler& failed);
     void end_round(const error_handler& failed);
 
     object_store* objects_;
@@ -222,6 +268,7 @@ private:
     std::size_t next_sweep_ = 64;
     /// The topics whose subscribers are being notified.
     std::vector<topic*> notified_;
+    std::vector<std::shared_ptr<source_table>> notified_tables_;
     /// Searches that have not ended. Each round advances one of them.
     std::deque<std::weak_ptr<scan>> scans_;
 
@@ -230,12 +277,19 @@ private:
     std::vector<std::function<void()>> deferred_;
     /// By store index: the position in `next_` that collects the object's changes, if it has that object.
     std::vector<std::uint32_t> open_;
+    /// By store index: the `before` of the object's last notification, until that is delivered.
+    std::vector<earlier_state*> last_states_;
+    /// Set during replace_store(), whose notifications start from the objects in this store.
+    const object_store* previous_ = nullptr;
     std::uint64_t sequence_ = 0;
-    /// The value of `sequence_` at the last call of follow().
+    /// The value of `sequence_` at the last call of follow() or report().
     std::uint64_t last_follow_ = 0;
 
-    /// The rest of the present round. The last notification, and the last call, come first.
+    /// The present round. `order_` has the first positions in `due_`, by sequence; those of a search follow.
     std::vector<notification> due_;
+    std::vector<std::uint32_t> order_;
+    std::size_t delivered_ = 0;
+    /// The last call comes first.
     std::vector<std::function<void()>> due_calls_;
     bool is_delivering_ = false;
 

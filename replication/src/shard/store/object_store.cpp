@@ -75,6 +75,18 @@ struct latest_version {
     return gone != nullptr && gone->contains(received);
 }
 
+/// Calls write(writer), which writes the latest version of the type, and converts the result if necessary.
+template <class Write>
+void write_in_version(const object_type& type, std::uint64_t version, crdt::byte_writer& out,
+                      const Write& write) {
+    if (version == type.id()) [[likely]] {
+        return write(out);
+    }
+    crdt::byte_writer latest;
+    write(latest);
+    out.write_raw(type.conversion()->to_previous(latest.bytes()));
+}
+
 } // namespace
 
 void store_options::validate() const {
@@ -111,13 +123,17 @@ unpacked_object& object_store::find_or_create(const object_type& type, std::stri
 unpacked_object& object_store::begin_change(const object_type& type, std::string_view key,
                                             std::size_t* hint) {
     stored_object* const found = hint != nullptr ? objects_.find(type, key, *hint) : objects_.find(type, key);
-    unpacked_object& object = use_or_create(found, type, key);
+    unpacked_object& object = end_plain_change(use_or_create(found, type, key));
+    object.is_rewritten_ = found != nullptr;
     note_pending(object);
     note_change(object);
     return object;
 }
 
 void object_store::expire_at(const object_type& type, std::string_view key, std::uint64_t time) {
+    if (renew_plainly(type, key, time)) {
+        return;
+    }
     std::unique_ptr<tentative_change> trial;
     if (is_restricted_ || key.size() > options_.key_bytes_max) [[unlikely]] {
         trial = begin_restricted_change(type, key);
@@ -152,12 +168,10 @@ bool object_store::rewrite_locally(stored_object& object) {
         return false;
     }
     reserve_pending();
-    stored_object& changed = objects_.rewrite(object, rewritten_.bytes());
+    stored_object& changed = objects_.rewrite(object, rewritten_.bytes(), {});
     note_pending(changed);
     note_change(changed);
-    for (change_observer* const each : observers_) {
-        each->changed_locally(changed);
-    }
+    notify_local(changed);
     return true;
 }
 
@@ -168,26 +182,32 @@ bool object_store::rewrite_locally(stored_object& object) {
     if (plain == nullptr || delta.size() > stored_object::packed_bytes_max) {
         return nullptr;
     }
-    stored_object* changed = nullptr;
+    crdt::detail::plain_facts facts;
     if (found == nullptr) {
-        // Only an unpacked object can tell whether it is watched.
-        const packed_contents contents{type, key, delta};
-        if (working_set_->is_full() && working_set_->has_packed() && watcher_ == nullptr &&
-            contents.fit_a_block() && plain->is_plain(delta)) {
-            changed = &objects_.create(contents);
+        // Only an unpacked object can tell whether it is watched, and only the general join counts late renewals.
+        if (!working_set_->is_full() || !working_set_->has_packed() || watcher_ != nullptr ||
+            key.size() > stored_object::packed_key_bytes_max || !plain->examine(delta, facts) ||
+            facts.is_removed || facts.has_renewal) {
+            return nullptr;
         }
-    } else if (can_rewrite(*found)) {
-        stored_object::state_buffer room;
-        rewritten_.clear();
-        if (plain->join(found->encoded_state(room), delta, rewritten_) &&
-            rewritten_.size() <= stored_object::packed_bytes_max) {
-            changed = &objects_.rewrite(*found, rewritten_.bytes());
-        }
+        stored_object& created = objects_.create(packed_contents::of(type, key, delta, facts));
+        note_change(created);
+        return &created;
     }
-    if (changed != nullptr) {
-        note_change(*changed);
+    stored_object::state_buffer room;
+    rewritten_.clear();
+    if (!can_rewrite(*found) || !plain->join(found->encoded_state(room), delta, rewritten_, facts) ||
+        rewritten_.size() > stored_object::packed_bytes_max) {
+        return nullptr;
     }
-    return changed;
+    object_delta* const effect = delta_of(*found);
+    stored_object& changed = objects_.rewrite(*found, rewritten_.bytes(), facts);
+    note_change(changed);
+    note_removal(changed, false);
+    if (effect != nullptr) [[unlikely]] {
+        add_effect(changed, delta, *effect);
+    }
+    return &changed;
 }
 
 const stored_object& object_store::unpack(std::size_t index) const {
@@ -199,8 +219,8 @@ void object_store::erase(stored_object& object) noexcept {
     objects_.erase(object);
 }
 
-net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
-    return working_set_->pack(now);
+net::monotonic_time object_store::pack(net::monotonic_time now, bool has_room) noexcept {
+    return working_set_->pack(now, has_room, budget_);
 }
 
 void object_store::set_packing_alert(std::function<void()> alert) noexcept {
@@ -238,14 +258,20 @@ template <class Change>
                                                                  const object_type& type,
                                                                  std::string_view key, Change&& change) {
     const bool is_new = found == nullptr;
-    unpacked_object& object = use_or_create(found, type, key);
+    unpacked_object& object = end_plain_change(use_or_create(found, type, key));
     const crdt::reclaimer::scope deferring(reclaimer_);
+    const auto discard = [&] {
+        if (is_watched(object)) {
+            watcher_->discarding(object);
+        }
+        erase(object);
+    };
     bool changed = false;
     try {
         changed = change(object);
     } catch (...) {
         if (is_new) {
-            erase(object);
+            discard();
         } else {
             // The object may have changed before the exception.
             note_replacement(object);
@@ -256,7 +282,7 @@ template <class Change>
     }
     if (!changed) {
         if (is_new) {
-            erase(object);
+            discard();
         }
         return nullptr;
     }
@@ -300,14 +326,22 @@ std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* c
         if (stored_object* const changed = join_packed(found, type, key, delta)) {
             return *changed;
         }
-    } else if (type.plain() != nullptr && !is_watched(*found)) {
-        if (unpacked_object& object = use_or_create(found, type, key); object.join_plain(delta)) {
+    } else if (type.plain() != nullptr && delta_of(*found) == nullptr) {
+        unpacked_object& object = end_plain_change(use_or_create(found, type, key));
+        bool is_joined = false;
+        try {
+            is_joined = object.join_plain(delta);
+        } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch)
+            // The general join repeats it, and records a partial change if it fails, too.
+        }
+        if (is_joined) {
             note_change(object);
             note_removal(object, object.shows_nothing());
             return object;
         }
     }
     return *change_from_bytes(found, type, key, [&](unpacked_object& object) {
+        object.is_rewritten_ = found != nullptr;
         return join_counting_renewal(object, true, [&] {
             object.join(delta, delta_of(object));
             return true;
@@ -509,6 +543,7 @@ std::size_t object_store::restore(std::unique_ptr<unpacked_object> copy) {
         change_from_bytes(found, copy->type(), copy->key(), [&](unpacked_object& object) {
             // The replaced state may have had higher dots, which other nodes take for removed.
             dots_.close();
+            static_cast<void>(delta_of(object));
             object.restore(*copy);
             note_replacement(object);
             return true;
@@ -534,7 +569,7 @@ void object_store::compact(std::size_t index, std::span<const std::byte> stable)
 }
 
 void object_store::publish(std::size_t index, const stored_object& part) {
-    unpacked_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = end_plain_change(working_set_->admit(objects_.at(index)));
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
@@ -669,7 +704,7 @@ std::unique_ptr<tentative_change> object_store::begin_restricted_change(const ob
         check_change(type, key);
     }
     return versions_.id_of(type) != type.id()
-               ? std::make_unique<tentative_change>(*this, undo_, find_or_create(type, key))
+               ? std::make_unique<tentative_change>(*this, undo_, end_plain_change(find_or_create(type, key)))
                : nullptr;
 }
 
@@ -701,36 +736,28 @@ void object_store::select_versions(const wire_versions::member_search& find_with
 }
 
 std::uint64_t object_store::write_pending(const stored_object& object, crdt::byte_writer& out) const {
-    if (!versions_.is_any_limited()) [[likely]] {
-        object.is_packed() ? object.write_pending(out) : object.unpacked().write_pending(out);
-        return object.type().id();
-    }
-    return write(object, &stored_object::write_pending, out);
-}
-
-std::uint64_t object_store::write_state(const stored_object& object, crdt::byte_writer& out) const {
-    return write(object, &stored_object::write_state, out);
-}
-
-void object_store::write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
-    write(object, &stored_object::write_state, version, out);
-}
-
-std::uint64_t object_store::write(const stored_object& object, writer write, crdt::byte_writer& out) const {
-    const std::uint64_t version = versions_.id_of(object.type());
-    object_store::write(object, write, version, out);
+    const std::uint64_t version =
+        versions_.is_any_limited() ? versions_.id_of(object.type()) : object.type().id();
+    write_in_version(object.type(), version, out,
+                     [&](crdt::byte_writer& to) { write_latest_pending(object, to); });
     return version;
 }
 
-void object_store::write(const stored_object& object, writer write, std::uint64_t version,
-                         crdt::byte_writer& out) {
-    if (version == object.type().id()) [[likely]] {
-        (object.*write)(out);
-        return;
+void object_store::write_latest_pending(const stored_object& object, crdt::byte_writer& out) const {
+    if (object.has_plain_change()) {
+        return write_plain_change(object, out);
     }
-    crdt::byte_writer latest;
-    (object.*write)(latest);
-    out.write_raw(object.type().conversion()->to_previous(latest.bytes()));
+    object.is_packed() ? object.write_pending(out) : object.unpacked().write_pending(out);
+}
+
+std::uint64_t object_store::write_state(const stored_object& object, crdt::byte_writer& out) const {
+    const std::uint64_t version = versions_.id_of(object.type());
+    write_state(object, version, out);
+    return version;
+}
+
+void object_store::write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
+    write_in_version(object.type(), version, out, [&](crdt::byte_writer& to) { object.write_state(to); });
 }
 
 void object_store::reserve_pending() {
@@ -777,9 +804,10 @@ void object_store::settle(stored_object& object) noexcept {
     if (delta_observer_ != nullptr) [[unlikely]] {
         delta_observer_->settling(object);
     }
-    if (!object.is_packed()) {
+    if (!object.is_packed() && !object.has_plain_change_) {
         static_cast<unpacked_object&>(object).clear_pending();
     }
+    object.has_plain_change_ = false;
     settled_ += object.is_pending_;
     object.is_pending_ = false;
 }
@@ -789,6 +817,9 @@ void object_store::sweep_pending() noexcept {
         pending_.clear();
     }
     std::erase_if(pending_, [this](std::uint32_t each) { return !objects_.at(each).is_pending(); });
+    if (pending_.empty()) {
+        plain_changes_.clear();
+    }
     pending_changes_ = pending_.size();
     is_kept_together_ = is_kept_together_ && !pending_.empty();
     has_pending_states_ = has_pending_states_ && !pending_.empty();
@@ -796,7 +827,7 @@ void object_store::sweep_pending() noexcept {
 
 template <class Write>
 bool object_store::write_invisibly(std::size_t index, Write&& write) {
-    unpacked_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = end_plain_change(working_set_->admit(objects_.at(index)));
     if (!can_change(object.type(), object.key())) {
         return false;
     }
@@ -842,7 +873,7 @@ bool object_store::tidy(std::size_t index) {
 }
 
 void object_store::remove(std::size_t index) {
-    unpacked_object& object = working_set_->admit(objects_.at(index));
+    unpacked_object& object = end_plain_change(working_set_->admit(objects_.at(index)));
     check_change(object.type(), object.key());
     note_pending(object);
     note_change(object);
@@ -853,7 +884,7 @@ void object_store::remove(std::size_t index) {
 }
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
-    unpacked_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    unpacked_object& object = end_plain_change(working_set_->admit_for_cleanup(objects_.at(index)));
     // A collection may be a write. Without its delta, this node would differ from the others.
     if (object.type().needs_closings() && object.has_garbage() && !can_change(object.type(), object.key())) {
         return false;
@@ -939,6 +970,7 @@ void object_store::shrink() {
         pending_.shrink_to_fit();
         sorted_ = std::vector<stored_object*>();
         order_ = std::vector<object_order>();
+        plain_changes_ = {};
     }
 }
 
@@ -957,7 +989,6 @@ std::unique_ptr<unpacked_object> object_store::relocate(std::size_t index) {
 }
 
 bool object_store::dismantle_some(std::size_t& next) {
-    constexpr std::size_t objects_per_step = 1024;
     if (reclaimer_.free_some()) {
         return true;
     }
@@ -966,9 +997,12 @@ bool object_store::dismantle_some(std::size_t& next) {
     }
     objects_.drop_orders();
     const crdt::reclaimer::scope deferring(reclaimer_);
-    for (const std::size_t end = next + objects_per_step; next < end; ++next) {
-        if (stored_object* const found = objects_.find_at(next)) {
+    for (net::background_slice slice = background(); next < objects_.indices();) {
+        if (stored_object* const found = objects_.find_at(next++)) {
             erase(*found);
+        }
+        if (slice.spend(2)) {
+            break;
         }
     }
     return true;

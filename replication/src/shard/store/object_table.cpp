@@ -187,12 +187,14 @@ void object_table::drop_origin(unpacked_object& object) noexcept {
     }
 }
 
-stored_object& object_table::rewrite(stored_object& packed, std::span<const std::byte> state) {
+stored_object& object_table::rewrite(stored_object& packed, std::span<const std::byte> state,
+                                     const crdt::detail::plain_facts& facts) {
     if (abandoned_.size() == abandoned_.capacity()) {
         abandoned_.reserve(2 * abandoned_.size() + 1);
     }
     handle& place = handle_of(packed.index());
-    const handle block = packed_object::write(slabs_, place, {packed.type(), packed.key(), state});
+    const handle block =
+        packed_object::write(slabs_, place, packed_contents::of(packed.type(), packed.key(), state, facts));
     if (block == place) {
         return packed;
     }

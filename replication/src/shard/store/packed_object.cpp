@@ -157,6 +157,7 @@ void stored_object::copy_entry(const stored_object& original) noexcept {
     changed_high_ = original.changed_high_;
     missed_in_ = original.missed_in_;
     is_pending_ = original.is_pending_;
+    has_plain_change_ = original.has_plain_change_;
     is_watched_ = original.is_watched_;
     is_removed_ = original.is_removed_;
 }
@@ -234,6 +235,7 @@ bool stored_object::write_delta_since(std::span<const std::byte> digest, crdt::b
 }
 
 void stored_object::write_pending(crdt::byte_writer& out) const {
+    PHOENIX_ASSERT(!has_plain_change(), "only the store can write a plain change", index());
     if (!is_packed()) {
         return unpacked().write_pending(out);
     }

@@ -16,6 +16,7 @@
 // Functions that need the state decode a temporary copy, unless its plain form suffices (plain_codec.hpp).
 #pragma once
 
+#include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/replication/detail/store/object_slabs.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 
@@ -27,7 +28,7 @@
 
 namespace phoenix::replication {
 
-/// The contents of a block. The defaults describe a plain state.
+/// The contents of a block.
 struct packed_contents {
     const object_type& type;
     std::string_view key;
@@ -36,6 +37,12 @@ struct packed_contents {
     bool has_garbage = false;
     /// Also set for a type that implements expiry by itself, and thus has no deadline here.
     bool can_expire = false;
+
+    [[nodiscard]] static packed_contents of(const object_type& type, std::string_view key,
+                                            std::span<const std::byte> state,
+                                            const crdt::detail::plain_facts& facts) noexcept {
+        return {type, key, state, facts.deadline, facts.has_garbage, facts.deadline != UINT64_MAX};
+    }
 
     [[nodiscard]] bool fit_a_block() const noexcept {
         return state.size() <= stored_object::packed_bytes_max &&

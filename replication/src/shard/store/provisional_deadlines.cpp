@@ -14,7 +14,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::size_t corrections_per_turn = 512;
+constexpr std::size_t steps_per_correction = 4;
 
 [[nodiscard]] std::uint64_t moved_deadline(std::uint64_t deadline,
                                            std::chrono::microseconds amount) noexcept {
@@ -120,7 +120,8 @@ bool provisional_deadlines::try_correct(name_view name, entry& recorded) {
 }
 
 bool provisional_deadlines::correct() {
-    for (std::size_t left = corrections_per_turn; left > 0; --left) {
+    net::background_slice slice = objects_.background();
+    do {
         if (is_correcting_) {
             if (!try_correct(table_->next->first, table_->next->second)) {
                 return false;
@@ -133,7 +134,7 @@ bool provisional_deadlines::correct() {
         } else {
             table_.reset();
         }
-    }
+    } while (!slice.spend(steps_per_correction));
     return true;
 }
 

@@ -24,10 +24,10 @@ constexpr std::size_t huge_heap_bytes = 256 * stored_object::packed_bytes_max;
 
 constexpr std::size_t places_per_alert = 256;
 
-/// The work of one pack(), in encoded bytes. It exceeds the minimum only to keep pace with new members.
-constexpr std::size_t packing_work_min = 32UL * 1024;
-constexpr std::size_t packing_work_max = 1024UL * 1024;
-constexpr std::size_t packing_work_per_visit = 32;
+/// A busy object is packed after one to two of these without a change.
+constexpr net::nanoseconds busy_interval = std::chrono::seconds(3);
+
+constexpr std::size_t buffer_kept_bytes = 32UL * 1024;
 
 } // namespace
 
@@ -56,7 +56,7 @@ unpacked_object& working_set::admit(stored_object& object) {
         return link(static_cast<unpacked_object&>(object));
     }
     std::unique_ptr<unpacked_object> unpacked = object.clone();
-    if (object.is_pending()) {
+    if (object.is_pending() && !object.has_plain_change()) {
         crdt::byte_writer delta;
         object.write_pending(delta);
         const std::unique_ptr<unpacked_object> change = object.type().create({});
@@ -76,7 +76,7 @@ unpacked_object& working_set::use(stored_object& object) {
     const bool is_miss = !is_member(object) && object.changed() != 0;
     unpacked_object& member = admit(object);
     member.is_used_ = true;
-    return is_miss && note_miss(member) ? retain(member) : member;
+    return is_miss && note_miss(member, member.places_) ? retain(member) : member;
 }
 
 unpacked_object& working_set::retain(stored_object& object) {
@@ -89,19 +89,28 @@ unpacked_object& working_set::retain(stored_object& object) {
     return member;
 }
 
-bool working_set::note_miss(unpacked_object& object) noexcept {
+stored_object& working_set::retain_if_in_demand(stored_object& packed) {
+    // The capacity is this far ahead only while most misses are recent ones. Without the margin, each recent miss would
+    // unpack one object and evict another.
+    constexpr std::size_t margin = 64;
+    const bool is_wanted =
+        !packed.is_pending() && note_miss(packed, 1) && capacity_ >= residents_.places + margin;
+    return is_wanted ? retain(packed) : packed;
+}
+
+bool working_set::note_miss(stored_object& object, std::size_t places) noexcept {
     const bool is_recent =
         object.missed_in_ != 0 && (epoch_ + epochs - object.missed_in_) % epochs < recent_epochs;
     object.missed_in_ = epoch_;
-    misses_ += object.places_;
+    misses_ += places;
     if (misses_ > capacity_max_ / recent_epochs) {
         misses_ = 0;
         epoch_ = static_cast<std::uint8_t>(epoch_ % epochs + 1);
     }
     if (is_recent) {
-        capacity_ += std::min<std::size_t>(object.places_, capacity_max_ - capacity_);
+        capacity_ += std::min(places, capacity_max_ - capacity_);
     } else {
-        capacity_ -= std::min<std::size_t>(object.places_, capacity_ - capacity_min_);
+        capacity_ -= std::min(places, capacity_ - capacity_min_);
     }
     return is_recent;
 }
@@ -133,8 +142,8 @@ unpacked_object& working_set::link(unpacked_object& object) noexcept {
 void working_set::erase(stored_object& object) noexcept {
     if (is_member(object)) {
         auto& member = static_cast<unpacked_object&>(object);
-        (member.is_guest_ ? guests_ : residents_).erase(member);
-        member.is_used_ = false;
+        ring_of(member).erase(member);
+        member.is_used_ = member.is_busy_ = member.is_rewritten_ = false;
         member.places_ = 1;
     }
 }
@@ -191,33 +200,69 @@ std::size_t working_set::evict(unpacked_object& object) noexcept {
     }
     const std::size_t encoded = buffer_.size();
     buffer_.clear();
-    if (buffer_.capacity() > packing_work_min) {
+    if (buffer_.capacity() > buffer_kept_bytes) {
         buffer_ = crdt::byte_writer(crdt::large_strings::shared);
     }
     return encoded;
 }
 
+bool working_set::allowance::spend(std::size_t encoded_bytes) noexcept {
+    if (owed > 0) {
+        --owed;
+        return true;
+    }
+    return !slice.spend(2 * net::background_slice::steps_for_bytes(encoded_bytes));
+}
+
 bool working_set::trim(ring& members, std::size_t capacity, allowance& work) noexcept {
     // Two rounds reach every resident that is not pending.
-    for (std::size_t visits = (&members == &guests_ ? 1 : 2) * members.places;
+    for (std::size_t visits = (&members == &residents_ ? 2 : 1) * members.places;
          visits > 0 && members.places > capacity; --visits) {
-        if (work.left == 0) {
-            return false;
-        }
-        std::size_t spent = packing_work_per_visit;
+        std::size_t encoded = 0;
         unpacked_object& object = *std::exchange(members.hand, members.hand->next_);
         if (!object.is_pending()) {
             work.has_advanced = true;
-            if (!std::exchange(object.is_used_, false) || object.is_guest_) {
-                spent += packing_work_per_visit + evict(object);
+            if (allows_busy_ && object.is_rewritten_ && object.type().plain() == nullptr &&
+                !object.is_removed()) {
+                members.erase(object);
+                object.is_guest_ = false;
+                object.is_busy_ = true;
+                busy_.push(object);
+            } else if (!std::exchange(object.is_used_, false) || &members != &residents_) {
+                encoded = evict(object);
             }
         }
-        work.left -= std::min(work.left, spent);
+        if (!work.spend(encoded)) {
+            return members.places <= capacity;
+        }
     }
     return true;
 }
 
-net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
+bool working_set::trim_busy(net::monotonic_time now, allowance& work) noexcept {
+    if (!allows_busy_) {
+        return trim(busy_, 0, work);
+    }
+    if (busy_due_ <= now) {
+        busy_unvisited_ = busy_.places;
+        busy_due_ = net::no_deadline;
+    }
+    while (busy_unvisited_ > 0 && busy_.hand != nullptr) {
+        unpacked_object& object = *std::exchange(busy_.hand, busy_.hand->next_);
+        busy_unvisited_ -= std::min<std::size_t>(busy_unvisited_, object.places_);
+        work.has_advanced = true;
+        const bool is_idle = !std::exchange(object.is_rewritten_, false) && !object.is_pending();
+        if (!work.spend(is_idle ? evict(object) : 0)) {
+            return false;
+        }
+    }
+    busy_unvisited_ = 0;
+    busy_due_ = std::min(busy_due_, net::later(now, busy_interval));
+    return true;
+}
+
+net::monotonic_time working_set::pack(net::monotonic_time now, bool has_room,
+                                      net::background_budget* budget) noexcept {
     if (now >= decay_due_) {
         capacity_ -= std::min(capacity_ / capacity_decay_divisor + 1, capacity_ - capacity_min_);
         decay_due_ = net::no_deadline;
@@ -225,17 +270,18 @@ net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
     if (capacity_ > capacity_min_ && decay_due_ == net::no_deadline) {
         decay_due_ = net::later(now, capacity_decay_interval);
     }
-    admitted_ = 0;
     has_packed_ = true;
-    const bool has_grown = guests_.places + residents_.places > places_after_packing_;
-    allowance work{has_grown ? packing_work_max : packing_work_min};
+    // A set with a fixed capacity has no further members.
+    allows_busy_ = has_room && capacity_min_ < capacity_max_;
+    allowance work{2 * std::exchange(admitted_, 0), net::background_slice(budget)};
     const bool is_done = (guests_.places == 0 || trim(guests_, 0, work)) &&
-                         (residents_.places <= capacity_ || trim(residents_, capacity_, work));
-    places_after_packing_ = guests_.places + residents_.places;
+                         (residents_.places <= capacity_ || trim(residents_, capacity_, work)) &&
+                         (busy_.places == 0 || trim_busy(now, work));
+    busy_due_ = busy_.places == 0 || !allows_busy_ ? net::no_deadline : busy_due_;
     if (table_.needs_tidying()) {
         table_.tidy();
     }
-    return (!is_done && work.has_advanced) || table_.needs_tidying() ? now : decay_due_;
+    return (!is_done && work.has_advanced) || table_.needs_tidying() ? now : std::min(decay_due_, busy_due_);
 }
 
 } // namespace phoenix::replication

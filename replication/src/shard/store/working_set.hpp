@@ -10,9 +10,14 @@
 // The capacity also decays with time.
 //
 // While there are more residents than the capacity, a hand goes round, and packs those that were not used since its
-// last visit (the CLOCK algorithm). Large objects leave the set as they are. Not thread-safe.
+// last visit (the CLOCK algorithm). Large objects leave the set as they are.
+//
+// A type without a plain form cannot be changed while it is packed, and converting a record costs many times as much as
+// changing one field. So such an object is *busy* if it is changed after its creation. It is then packed only after some
+// seconds without a change, or if memory is short. Not thread-safe.
 #pragma once
 
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_table.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
@@ -64,6 +69,10 @@ public:
     /// Like use(), but the object always becomes a resident.
     unpacked_object& retain(stored_object& object);
 
+    /// Records that a packed object is written in place. Calls retain() if the set would mostly save such work, and
+    /// otherwise returns the object.
+    stored_object& retain_if_in_demand(stored_object& packed);
+
     /// Like admit(), for a change of the state that does not get a change number.
     unpacked_object& admit_for_cleanup(stored_object& object);
 
@@ -77,7 +86,7 @@ public:
     std::size_t evict(unpacked_object& object) noexcept;
 
     /// See object_store::pack().
-    net::monotonic_time pack(net::monotonic_time now) noexcept;
+    net::monotonic_time pack(net::monotonic_time now, bool has_room, net::background_budget* budget) noexcept;
 
 private:
     struct ring {
@@ -90,9 +99,14 @@ private:
         std::size_t places = 0;
     };
 
-    /// The work that one pack() may still do, in encoded bytes.
+    /// The work that one pack() may still do.
     struct allowance {
-        std::size_t left;
+        /// Counts the visit of a member. Returns false if it must be the last.
+        [[nodiscard]] bool spend(std::size_t encoded_bytes) noexcept;
+
+        /// The visits that keep pace with new members. They are a part of the requests that caused them.
+        std::size_t owed;
+        net::background_slice slice;
         bool has_advanced = false;
     };
 
@@ -102,12 +116,18 @@ private:
 
     unpacked_object& link(unpacked_object& object) noexcept;
     /// Adapts the capacity. Returns true if the object was also missed recently.
-    [[nodiscard]] bool note_miss(unpacked_object& object) noexcept;
+    [[nodiscard]] bool note_miss(stored_object& object, std::size_t places) noexcept;
     /// Returns null if the object cannot be packed. Avoids encoding large objects in vain.
     [[nodiscard]] const stored_object* pack_if_small(unpacked_object& object);
     /// Evicts members until they have at most `capacity` places, or until only pending ones are left. Returns false if
     /// the allowance ran out.
     [[nodiscard]] bool trim(ring& members, std::size_t capacity, allowance& work) noexcept;
+    /// Evicts the busy members that have become idle. Returns like trim().
+    [[nodiscard]] bool trim_busy(net::monotonic_time now, allowance& work) noexcept;
+
+    [[nodiscard]] ring& ring_of(const unpacked_object& member) noexcept {
+        return member.is_busy_ ? busy_ : member.is_guest_ ? guests_ : residents_;
+    }
 
     object_table& table_;
     const std::vector<erasure_observer*>& observers_;
@@ -116,14 +136,18 @@ private:
     std::size_t capacity_;
     ring residents_;
     ring guests_;
-    std::size_t places_after_packing_ = 0;
+    ring busy_;
+    bool allows_busy_ = false;
+    /// The rest of the hand's round among the busy members, in places, and the time for the next round.
+    std::size_t busy_unvisited_ = 0;
+    net::monotonic_time busy_due_ = net::no_deadline;
     /// The places of the members that are new since the last pack().
     std::size_t admitted_ = 0;
     /// The current value for stored_object::missed_in_, and the number of misses since it began.
     std::uint8_t epoch_ = 1;
     std::size_t misses_ = 0;
-    /// net::no_deadline while the capacity is at its minimum.
     bool has_packed_ = false;
+    /// net::no_deadline while the capacity is at its minimum.
     net::monotonic_time decay_due_ = net::no_deadline;
     std::function<void()> alert_;
     /// Empty between calls.

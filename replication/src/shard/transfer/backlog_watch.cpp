@@ -71,7 +71,8 @@ void backlog_watch::measure_some(net::monotonic_time now) {
         sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, transfer_.atomic_bytes_max() / 8 * 7);
     }
     crdt::byte_writer state(crdt::large_strings::shared);
-    for (const std::uint64_t end = sum.bytes + context_.options.step_bytes; sum.bytes < end; ++sum.index) {
+    net::background_slice time = objects.background();
+    for (bool has_time = true; has_time; ++sum.index) {
         sum.index = objects.table().find_changed(sum.index, sum.since);
         if (sum.index == no_index) {
             sender_.skip(context_.joined.vector.entries());
@@ -103,6 +104,7 @@ void backlog_watch::measure_some(net::monotonic_time now) {
             return sum.slices->adapt(state.size());
         }
         sum.slices.reset();
+        has_time = !time.spend(net::background_slice::steps_for_bytes(state.size()));
     }
 }
 

@@ -237,10 +237,12 @@ bool outgoing_transfer::serve() {
         send_begin();
     }
     source_->carry(context_.marks, to_.has);
-    for (const std::size_t before = source_->in_flight();
-         has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
-        context_.out.send(to_.id, source_->next(context_.objects, filled, context_.corruption));
-        if (source_->is_between_slices()) {
+    net::background_slice time = context_.objects.background();
+    for (time.begin(); has_room();) {
+        codec::frame next = source_->next(context_.objects, filled, context_.corruption, &time);
+        const std::size_t steps = net::background_slice::steps_for_bytes(next.bytes().size());
+        context_.out.send(to_.id, std::move(next));
+        if (time.spend(steps) || source_->is_between_slices()) {
             break;
         }
     }

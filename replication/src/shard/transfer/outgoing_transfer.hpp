@@ -88,7 +88,7 @@ public:
     /// and report these batches, since the peer must know which batches cover the transferred objects.
     [[nodiscard]] bool has_room() const noexcept;
 
-    /// Sends objects within the limits of the window and of one step (delta_options::step_bytes). Returns true if
+    /// Sends objects within the limits of the window and of the loop's time for background work. Returns true if
     /// another tick is due at once, because more can be sent or because the transfer has ended.
     bool serve();
 

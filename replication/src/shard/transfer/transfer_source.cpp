@@ -31,7 +31,10 @@ bool transfer_source::find_next(const object_store& objects) {
 }
 
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
-                                   const corruption_check& corruption) {
+                                   const corruption_check& corruption, net::background_slice* time) {
+    constexpr std::size_t steps_per_object = 4;
+    // Smaller frames would hardly be compressed, and each frame is acknowledged.
+    constexpr std::size_t early_frame_bytes_min = 4096;
     if (large_key_) {
         return next_part(limits);
     }
@@ -74,6 +77,10 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         key_bytes += object.key().size();
         ++index_;
         ++objects_;
+        if (time != nullptr && time->spend(steps_per_object) &&
+            key_bytes + states.size() >= early_frame_bytes_min) {
+            break;
+        }
     }
     if (all.empty() && large_key_) {
         return next_part(limits);

@@ -7,6 +7,7 @@
 
 #include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
 #include "shard/delta/corruption_check.hpp"
@@ -70,8 +71,11 @@ public:
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
     /// after the final frame. The final frame lists each type of which the peer has an older version that cannot hold
     /// the whole state. Corrupt objects are left out: the peer gets them in a later repair.
+    /// If `time` is given, each whole object is counted in it, and the frame ends early when it runs out. The caller
+    /// counts the frame's bytes.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
-                                    const corruption_check& corruption = {});
+                                    const corruption_check& corruption = {},
+                                    net::background_slice* time = nullptr);
 
     /// True if the next frame begins a further slice, which is enough work for a turn of its own.
     [[nodiscard]] bool is_between_slices() const noexcept { return sliced_ && !large_key_; }

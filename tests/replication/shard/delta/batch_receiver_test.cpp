@@ -43,7 +43,8 @@ std::vector<codec::frame> frames_of(bool is_group) {
         origin.add("a", std::string(1200, 'x'));
     }
     const std::uint64_t last = origin.close();
-    return origin.joined.log.find(origin.objects.self(), last)->frames;
+    const batch_frames& frames = origin.joined.log.find(origin.objects.self(), last)->frames;
+    return {frames.begin(), frames.end()};
 }
 
 } // namespace

@@ -24,7 +24,9 @@ struct sender_lab : part_lab {
 
     /// Joins a batch that node `from` has sent.
     void receive(node_id origin, std::uint64_t number, node_id from) {
-        joined.append({origin, 1}, {number, number, {batch_of(origin, number, "basket")}, 0, now, from});
+        batch_frames frames;
+        frames.push_back(batch_of(origin, number, "basket"));
+        joined.append({origin, 1}, {number, number, std::move(frames), 0, now, from});
     }
 
     void subscribe(node_id origin, bool cancels = false) { sender.subscribe({{{origin, 1}}, cancels}); }

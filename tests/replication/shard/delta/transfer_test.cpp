@@ -75,7 +75,8 @@ BOOST_AUTO_TEST_CASE(a_transfer_begins_with_a_request_and_ends_with_the_version_
     BOOST_TEST(!nodes.outgoing.is_active());
     nodes.begin();
     BOOST_TEST(nodes.outgoing.is_active());
-    nodes.outgoing.serve();
+    BOOST_TEST(nodes.outgoing.serve(), "180 KB are more than the background work of one turn");
+    BOOST_TEST(!nodes.outgoing.serve());
     BOOST_TEST(nodes.target.joined.vector.entries().empty());
     nodes.to_target();
     BOOST_TEST(!nodes.incoming.is_active());

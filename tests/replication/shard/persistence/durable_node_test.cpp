@@ -1,5 +1,6 @@
 // Nodes with a directory keep their objects through crashes and power failures.
 #include <phoenix/net/sim/plan.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -58,6 +59,16 @@ void count(const test_node& peer, std::uint64_t amount = 1) {
     ++confirmed;
 }
 
+/// Keeps the loop busy with requests for 10 ms in each turn, and writes 16 KB in each.
+[[nodiscard]] net::task<> saturate(const test_node* peer) {
+    for (;;) {
+        peer->machine().block_for(10ms);
+        (*peer)->open<crdt::or_set<std::string>>("note").update(
+            [&](auto note) { note.add(incompressible(*peer, 16'000)); });
+        co_await net::next_turn();
+    }
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_forgotten_removal_reaches_an_absent_node_after_a_restart) {
@@ -88,6 +99,26 @@ BOOST_AUTO_TEST_CASE(a_forgotten_removal_reaches_an_absent_node_after_a_restart)
     here.world.run_for(5s);
     BOOST_TEST(two->open<tags>("removed")->empty());
     BOOST_TEST(one->open<tags>("removed")->empty());
+}
+
+BOOST_AUTO_TEST_CASE(snapshots_keep_up_with_the_journal_under_a_saturating_load) {
+    node_options options = durable(1);
+    options.tuning.durability.journal.segment_bytes = 1024UL * 1024;
+    test_cluster here;
+    const test_node& one = here.add(options);
+    here.await([&] { return is_open(one); }, 10s);
+    for (int key = 0; key < 4000; ++key) {
+        one->open<crdt::or_set<std::string>>(std::to_string(key)).update([](auto text) {
+            text.add(std::string(1000, 'x'));
+        });
+        if (key % 100 == 0) {
+            here.world.run_for(100ms);
+        }
+    }
+    const std::uint64_t before = one->status().durability->snapshots;
+    one.machine().here().spawn(saturate(&one));
+    here.await([&] { return one->status().durability->snapshots >= before + 2; }, 20s);
+    BOOST_TEST(one->status().durability->accepts_changes);
 }
 
 BOOST_AUTO_TEST_CASE(a_lone_node_keeps_its_objects_through_a_loss_of_power) {

@@ -19,6 +19,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <cstring>
@@ -26,6 +27,7 @@
 #include <fstream>
 #include <iterator>
 #include <map>
+#include <random>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -219,9 +221,9 @@ BOOST_AUTO_TEST_CASE(damage_to_a_block_costs_only_its_item) {
     for (const std::size_t size : {10, 70'000, 32'768}) {
         const std::vector<std::byte> item(size);
         loop.run(writer.add(item));
+        loop.run(writer.flush());
         ends.push_back(writer.end());
     }
-    loop.run(writer.flush());
     const auto read_damaged = [&](node_id id, on_damage reaction) {
         block_reader reader(file, 0, writer.end(), id, reaction);
         sizes found;
@@ -241,6 +243,39 @@ BOOST_AUTO_TEST_CASE(damage_to_a_block_costs_only_its_item) {
     }
     loop.run(file.resize(ends[1]));
     BOOST_TEST((read_damaged(1, on_damage::skip) == sizes{10, 70'000}));
+}
+
+BOOST_AUTO_TEST_CASE(items_and_positions_do_not_depend_on_how_blocks_are_passed_to_the_worker) {
+    const net::testing::temporary_folder here;
+    net::loop loop;
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    net::file together = loop.run(net::file::open(here / "together", options));
+    net::file singly = loop.run(net::file::open(here / "singly", options));
+    block_writer batching(together, 0, 1, codec::compression::zlib);
+    block_writer flushing(singly, 0, 1, codec::compression::zlib);
+    std::minstd_rand random(1);
+    std::vector<std::pair<std::vector<std::byte>, std::uint64_t>> items;
+    for (int index = 0; index < 60; ++index) {
+        std::vector<std::byte> item(index == 30 ? 2'500'000 : 1 + random() % 100'000);
+        if (index % 2 == 1) {
+            std::ranges::generate(item, [&] { return static_cast<std::byte>(random()); });
+        }
+        loop.run(batching.add(item));
+        loop.run(flushing.add(item));
+        loop.run(flushing.flush());
+        items.emplace_back(std::move(item), flushing.end());
+    }
+    loop.run(batching.flush());
+    BOOST_TEST((file_content(here / "together") == file_content(here / "singly")));
+    block_reader reader(together, 0, batching.end(), 1, on_damage::stop);
+    for (const auto& [item, end] : items) {
+        BOOST_TEST(std::ranges::equal(loop.run(reader.next()), item));
+        BOOST_TEST(reader.position() == end);
+    }
+    BOOST_TEST(loop.run(reader.next()).empty());
+    BOOST_TEST(reader.is_intact());
 }
 
 BOOST_AUTO_TEST_CASE(a_stop_while_the_directory_is_read_loses_no_write) {

@@ -136,7 +136,8 @@ struct bench {
     subscription watch_prefix(const std::string& prefix,
                               const detail::event_source<text_set>::callback& callback,
                               const std::function<void()>& on_loaded = {}) {
-        return detail::watch_prefix<text_set>(changes, types.at<text_set>(), prefix, callback, on_loaded);
+        return changes.report(
+            detail::events_of<text_set>(types.at<text_set>(), prefix, true, callback, on_loaded));
     }
 
     type_registry types;

@@ -212,6 +212,12 @@ public:
         return store_.join_register(delta, context_, field...);
     }
 
+    /// Makes a write like edit(), but records it in a plain delta (plain_causal.hpp). The store defines the arguments.
+    template <class... Arguments>
+    void write_plainly(Arguments&&... arguments) {
+        store_.write_plainly(context_, std::forward<Arguments>(arguments)...);
+    }
+
     /// Serializes the live dots and their data, but not the removed dots. See write_content() in lattice.hpp.
     void write_content(byte_writer& out) const;
 

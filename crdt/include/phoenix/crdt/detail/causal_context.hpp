@@ -200,12 +200,20 @@ public:
     template <class HasLiveDot>
     [[gnu::always_inline]] detail::interval mint(detail::replica_slot slot, HasLiveDot&& has_live_dot) {
         entry& writer = entries_[slot];
-        const std::uint64_t previous = writer.known.max();
+        const detail::interval minted = next_dots(writer.replica, writer.known.max(), has_live_dot);
+        writer.known.insert(minted);
+        return minted;
+    }
+
+    /// Returns the result of mint() for a writer whose highest counter is `previous`.
+    template <class HasLiveDot>
+    [[nodiscard, gnu::always_inline]] static detail::interval
+    next_dots(const replica_id& writer, std::uint64_t previous, HasLiveDot&& has_live_dot) {
         if (previous >= detail::max_counter) [[unlikely]] {
             refuse_more_dots();
         }
         detail::interval minted{previous + 1, previous + 1};
-        if (dot_clock* const clock = dot_clock::of(writer.replica)) {
+        if (dot_clock* const clock = dot_clock::of(writer)) {
             minted.last = clock->next(previous);
             if (minted.last > detail::max_counter) [[unlikely]] {
                 refuse_more_dots();
@@ -216,7 +224,6 @@ public:
                 minted.first = std::min(clock->forgotten + 1, minted.last);
             }
         }
-        writer.known.insert(minted);
         return minted;
     }
 

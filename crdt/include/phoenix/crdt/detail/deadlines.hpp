@@ -44,6 +44,25 @@ struct deadline_entry {
     [[nodiscard]] static deadline_entry read(byte_reader& in);
 };
 
+/// The plain form (plain_form.hpp) of `deadlines`. Its functions have the same results.
+struct plain_deadlines {
+    [[nodiscard]] std::uint64_t latest() const noexcept;
+    [[nodiscard]] bool has_only_spares() const noexcept;
+    [[nodiscard]] bool has_renewal() const noexcept;
+
+    void renew(const replica_id& here, std::uint64_t time, plain_deadlines& delta);
+    void leave_spare(const replica_id& here, plain_deadlines& delta);
+
+    [[nodiscard]] bool is_bottom() const noexcept { return all.context().empty(); }
+
+    [[nodiscard]] bool has_garbage() const noexcept;
+    void join(const plain_deadlines& theirs);
+    void write(byte_writer& out) const;
+    [[nodiscard]] bool read(byte_reader& in);
+
+    plain_causal<deadline_entry> all;
+};
+
 /// The mutators join their change into `delta`. The other functions are those of causal.hpp, compiled only once.
 class deadlines {
 public:
@@ -70,10 +89,12 @@ public:
 
     /// Replaces the deadlines, but no spare.
     void renew(const replica_id& here, std::uint64_t time, deadlines& delta);
+    void renew(const replica_id& here, std::uint64_t time, plain_deadlines& delta);
 
     /// Replaces the spare of `here` by one of latest(). The dot is new even if the time is the same, since a concurrent
     /// removal may have seen the old one.
     void leave_spare(const replica_id& here, deadlines& delta);
+    void leave_spare(const replica_id& here, plain_deadlines& delta);
 
     void clear(const replica_id& here, deadlines& delta);
 
@@ -96,6 +117,8 @@ public:
             join_written(theirs);
         }
     }
+
+    void join(const plain_deadlines& theirs);
 
     [[nodiscard]] deadlines delta_and_merge(const deadlines& theirs);
     [[nodiscard]] bool leq(const deadlines& theirs) const;

@@ -4,10 +4,12 @@
 #pragma once
 
 #include <phoenix/crdt/detail/dot_store.hpp>
+#include <phoenix/crdt/detail/plain_causal.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <concepts>
 #include <utility>
 
@@ -54,7 +56,7 @@ public:
 
     template <std::convertible_to<Value> Source = Value>
     void insert(compact_dot d, Source&& value) {
-        if (entries_.empty()) [[likely]] {
+        if (entries_.empty() || entries_.back().under < d) [[likely]] {
             entries_.emplace_back(d, std::forward<Source>(value));
             return;
         }
@@ -62,7 +64,7 @@ public:
     }
 
     /// Replaces one of the entries by one whose dot is higher, and has the same slot. Needs no memory.
-    void replace(const entry& old, compact_dot d, Value value) {
+    void replace(const entry& old, compact_dot d, Value&& value) {
         entry* target = entries_.begin() + (&old - entries_.begin());
         for (; target + 1 != entries_.end() && target[1].under < d; ++target) {
             *target = std::move(target[1]);
@@ -97,6 +99,89 @@ public:
                 changes.added.push_back(d);
             }
         }
+    }
+
+    /// Like join(), for a plain delta, whose dots it also adds to `context`. value_of(payload) returns a Value, and must
+    /// not throw. Without memory, this may join only some of the delta's intervals.
+    template <class Payload, class ValueOf>
+    void join_plain(causal_context& context, const plain_causal<Payload>& delta, const ValueOf& value_of) {
+        if (replaces_all(context, delta)) [[likely]] {
+            const plain_context::range& part = delta.context().ranges().front();
+            context.insert(0, part.dots);
+            entry* target = entries_.begin();
+            for (const auto& each : delta.entries()) {
+                target->under = {0, each.by.counter};
+                (target++)->value = value_of(each.value);
+            }
+            return;
+        }
+        for (const plain_context::range& part : delta.context().ranges()) {
+            const replica_slot slot = context.slot_of(part.replica);
+            const auto is_removed = [&](const entry& mine) {
+                const std::uint64_t counter = mine.under.counter();
+                return mine.under.slot() == slot && part.dots.first <= counter && counter <= part.dots.last &&
+                       !delta.has_entry({part.replica, counter});
+            };
+            // The delta has at most 32 entries.
+            std::uint64_t unseen = 0;
+            std::size_t needed = size();
+            for (std::size_t index = 0; index < delta.entries().size(); ++index) {
+                if (const dot& by = delta.entries()[index].by;
+                    part.contains(by) && !context.contains(compact_dot(slot, by.counter))) {
+                    unseen |= std::uint64_t{1} << index;
+                    ++needed;
+                }
+            }
+            if (needed > entries_.capacity()) {
+                entries_.reserve(needed -
+                                 static_cast<std::size_t>(std::ranges::count_if(entries_, is_removed)));
+            }
+            context.insert(slot, part.dots);
+            entries_.truncate(std::remove_if(entries_.begin(), entries_.end(), is_removed));
+            for (; unseen != 0; unseen &= unseen - 1) {
+                const auto& added = delta.entries()[static_cast<std::size_t>(std::countr_zero(unseen))];
+                insert({slot, added.by.counter}, value_of(added.value));
+            }
+        }
+    }
+
+    /// Writes `value` under a new dot of `context`, in place of the entries for which is_replaced(dot, value) is true.
+    /// Records that in a plain delta, with `payload` for the value. Changes no dot if it throws.
+    template <class Payload, class Predicate>
+    void replace_if(causal_context& context, const replica_id& here, plain_causal<Payload>& delta,
+                    const Predicate& is_replaced, Value&& value, const Payload& payload) {
+        const replica_slot slot = context.slot_of(here);
+        const auto is_gone = [&](const entry& each) {
+            return is_replaced(context.expand(each.under), each.value);
+        };
+        const entry* gone = nullptr;
+        std::size_t gone_count = 0;
+        for (const entry& each : entries_) {
+            if (is_gone(each)) {
+                gone = &each;
+                ++gone_count;
+            }
+        }
+        delta.make_room(gone_count);
+        if (gone_count == 0) {
+            entries_.reserve(size() + 1);
+        }
+        const interval minted = context.mint(slot, [&] {
+            return std::any_of(begin(), end(), [&](const entry& each) { return each.under.slot() == slot; });
+        });
+        if (gone_count == 1 && gone->under.slot() == slot) [[likely]] {
+            delta.remove({here, gone->under.counter()});
+            replace(*gone, {slot, minted.last}, std::move(value));
+        } else {
+            for (std::size_t index = size(); index-- > 0;) {
+                if (const entry& each = entries_[index]; is_gone(each)) {
+                    delta.remove(context.expand(each.under));
+                    entries_.erase(&each);
+                }
+            }
+            insert({slot, minted.last}, std::move(value));
+        }
+        delta.add(here, minted, payload);
     }
 
     void clear(dot_changes& changes) {
@@ -134,6 +219,8 @@ public:
         out.write_varint(size());
         if (size() == 1) [[likely]] {
             write_entry(out, ranks, entries_.front());
+        } else if (!empty() && entries_.front().under.slot() == entries_.back().under.slot()) {
+            std::for_each(begin(), end(), [&](const entry& each) { write_entry(out, ranks, each); });
         } else if (!empty()) {
             write_sorted(out, ranks);
         }
@@ -165,6 +252,19 @@ private:
             }
         }
         return first;
+    }
+
+    /// True if the delta is the next one of the only writer, and replaces all entries by as many new ones.
+    template <class Payload>
+    [[nodiscard]] bool replaces_all(const causal_context& context, const plain_causal<Payload>& delta) const {
+        const interval* const known = context.only_interval();
+        if (known == nullptr || empty() || delta.entries().size() != size() ||
+            delta.context().ranges().size() != 1) {
+            return false;
+        }
+        const plain_context::range& part = delta.context().ranges().front();
+        return part.replica == context.replica(0) && part.dots.first <= entries_.front().under.counter() &&
+               known->last < delta.entries().front().by.counter;
     }
 
     [[gnu::noinline]] void insert_among_others(entry&& added) {

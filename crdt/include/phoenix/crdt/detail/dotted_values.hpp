@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <functional>
 #include <variant>
 
 namespace phoenix::crdt::detail {
@@ -60,6 +61,18 @@ public:
         causal_edit& edit_;
     };
 
+    /// See causal::join_register() and causal::write_plainly().
+    bool join_register(const plain_causal<Value>& delta, causal_context& context) {
+        this->inner_.join_plain(context, delta, std::identity());
+        return true;
+    }
+
+    template <class Predicate>
+    void write_plainly(causal_context& context, const replica_id& here, plain_causal<Value>& delta,
+                       const Predicate& is_replaced, const Value& value) {
+        this->inner_.replace_if(context, here, delta, is_replaced, Value(value), value);
+    }
+
     /// In an order that may differ between replicas.
     [[nodiscard]] const dot_fun<Value>& values() const noexcept { return this->inner_; }
 };
@@ -87,6 +100,12 @@ public:
     void replace_if(const replica_id& here, dotted_values& delta, const Predicate& is_replaced,
                     const Value& value) {
         this->edit(here, delta, [&](auto values) { values.replace_if(is_replaced, value); });
+    }
+
+    template <class Predicate>
+    void replace_if(const replica_id& here, plain_causal<Value>& delta, const Predicate& is_replaced,
+                    const Value& value) {
+        this->write_plainly(here, delta, is_replaced, value);
     }
 
     void clear(const replica_id& here, dotted_values& delta) {

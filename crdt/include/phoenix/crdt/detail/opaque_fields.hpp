@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -34,13 +35,28 @@ private:
     std::set<std::pair<std::uint64_t, std::string>> states_;
 };
 
-struct encoded_field {
-    std::uint64_t position;
-    byte_reader state;
-};
+/// Splits an encoded record into the states of its fields. Its functions throw decode_error.
+class field_reader {
+public:
+    explicit field_reader(byte_reader& in) : in_(in), fields_left_(in.read_count(3, "fields")) {}
 
-/// Splits an encoded record into the states of its fields. Throws decode_error.
-[[nodiscard]] std::vector<encoded_field> read_fields(byte_reader& in);
+    /// Advances to the next state. Returns false after the last one.
+    [[nodiscard]] bool next();
+
+    [[nodiscard]] std::uint64_t position() const noexcept { return position_; }
+
+    [[nodiscard]] byte_reader& state() noexcept { return state_; }
+
+private:
+    byte_reader& in_;
+    std::size_t fields_left_;
+    std::size_t states_left_ = 0;
+    std::uint64_t position_ = 0;
+    bool is_first_ = true;
+    byte_reader state_{byte_source()};
+    /// All bytes of `state_`.
+    std::string_view text_;
+};
 
 /// Returns the bytes that the reader has left.
 [[nodiscard]] std::string_view unread_text(byte_reader in);

@@ -1,4 +1,4 @@
-// The plain form: a flat view of an encoded state or delta that has one writer and one value.
+// The plain form: a flat view of an encoded state or delta that has few writers and few values.
 //
 //   typename T::plain_form delta;
 //   if (!read_plain(bytes, delta) || !state.join_plain(delta)) {
@@ -6,14 +6,17 @@
 //   }
 //
 // Most small objects and their deltas are plain. A store joins these without building a state, and even while the
-// object is packed. A plain state shows something to readers, has no garbage (gc.hpp), and never expires.
+// object is packed. It also writes the value of a register in that way.
 //
 // A type opts in with two members, `plain_form` and `join_plain()`. The form has these functions:
 //
-// - `read(in)` fills a new form, which may refer to the bytes. It returns false if they are not plain. It accepts only
-//   bytes that the type's read() accepts, and throws only for bytes that it refuses.
+// - `read(in)` fills a new form, which may refer to the bytes. It returns false if they are not plain, and throws only
+//   for bytes that the type's read() refuses.
+// - `check()` throws if the type's read() would refuse the bytes. Without it, read() must find that out.
+// - `facts()` returns the plain_facts. Without it, they all have their defaults.
 // - `join(delta)` returns false if the result may not be plain. The form is then unusable.
-// - `write(out)` and `write_content(out)` write the same bytes as the type's functions with these names.
+// - `write(out)` and `write_content(out)` write the same bytes as the type's functions with these names. The second
+//   expects a state that shows something.
 //
 // `join_plain(delta)` may return false instead of joining, and then changes nothing. Both joins may move from `delta`.
 #pragma once
@@ -32,6 +35,33 @@ namespace phoenix::crdt::detail {
 template <class T>
 concept has_plain_form = requires(T& state, typename T::plain_form& delta) { state.join_plain(delta); } &&
                          std::is_same_v<decltype(&T::join_plain), bool (T::*)(typename T::plain_form&)>;
+
+/// The properties of a plain state that a store keeps beside its bytes.
+struct plain_facts {
+    std::uint64_t deadline = UINT64_MAX;
+    bool is_removed = false;
+    bool has_garbage = false;
+    /// See deadline_kind::renewal.
+    bool has_renewal = false;
+    /// True if the state has one writer, shows something, has no garbage (gc.hpp), and never expires.
+    bool is_simple = true;
+};
+
+template <class Form>
+[[nodiscard]] plain_facts facts_of([[maybe_unused]] const Form& form) noexcept {
+    if constexpr (requires { form.facts(); }) {
+        return form.facts();
+    } else {
+        return {};
+    }
+}
+
+template <class Form>
+void check_plain([[maybe_unused]] const Form& form) {
+    if constexpr (requires { form.check(); }) {
+        form.check();
+    }
+}
 
 /// Like decode(), but returns false if the bytes are not plain.
 template <class Form>

@@ -10,11 +10,13 @@
 
 #include <phoenix/crdt/bytes.hpp>
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <ranges>
 #include <string_view>
 #include <system_error>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -48,8 +50,20 @@ struct value_limit {
     static constinit thread_local const value_limit* current;
 };
 
-/// Returns a lower bound for the size of a value's encoding, without encoding it. A number counts as one byte. A class
-/// with a write() of its own counts as empty, unless it is a string.
+[[noreturn]] void refuse_unordered_key();
+
+template <class Key, class Entry>
+void expect_ordered_key(const Entry& entry) {
+    if constexpr (!std::same_as<Key, Entry>) {
+        expect_ordered_key<Key>(entry.first);
+    } else if (!detail::is_ordered(entry)) {
+        refuse_unordered_key();
+    }
+}
+
+/// Returns a lower bound for the size of a value's encoding, without encoding it. A lone number counts as one byte. A class
+/// with a write() of its own counts as empty, unless it is a string. Throws errc::invalid_operation if a set or map in
+/// the value has a key with NaN, since no node could read it.
 template <class T>
 [[nodiscard]] std::size_t encoded_bytes_min([[maybe_unused]] const T& value) {
     std::size_t sum = 0;
@@ -64,8 +78,13 @@ template <class T>
         add(*value);
     } else if constexpr (requires(byte_writer& out) { value.write(out); }) {
         sum = 0;
+    } else if constexpr (is_list<T> && requires { requires fixed_number<typename T::value_type>; }) {
+        sum = value.size() * sizeof(typename T::value_type);
     } else if constexpr (std::ranges::range<const T>) {
         for (const std::ranges::range_value_t<const T>& each : value) {
+            if constexpr (keyed_container<T>) {
+                expect_ordered_key<typename T::key_type>(each);
+            }
             add(each);
         }
     } else if constexpr (requires { value.has_value(), *value; }) {
@@ -77,6 +96,8 @@ template <class T>
     } else if constexpr (requires { typename T::second_type; }) {
         add(value.first);
         add(value.second);
+    } else if constexpr (requires { std::tuple_size<T>::value; }) {
+        std::apply([&](const auto&... each) { (add(each), ...); }, value);
     } else if constexpr (requires { value_bytes<T>::member_count(); }) {
         value_bytes<T>::for_each_member(value, add);
     }

@@ -5,8 +5,8 @@
 #include <phoenix/crdt/detail/graft.hpp>
 #include <phoenix/crdt/detail/shared_bytes.hpp>
 
-#include <algorithm>
 #include <cstddef>
+#include <cstring>
 #include <span>
 #include <utility>
 #include <vector>
@@ -37,9 +37,12 @@ public:
     }
 
     [[nodiscard]] Value read(byte_reader& in) {
-        auto [value, bytes] = read_part<Value>(in);
-        bytes_ = unless_own(value, bytes);
-        return std::move(value);
+        bool is_foreign = has_opaque_part<Value>;
+        byte_reader ahead = in.skipping_unknown_members(is_foreign ? nullptr : &is_foreign);
+        Value value = read_value<Value>(ahead);
+        const std::span<const std::byte> bytes = in.read_raw(ahead.position() - in.position());
+        bytes_ = is_foreign ? unless_own(value, bytes) : crdt::shared_bytes();
+        return value;
     }
 
     void write(byte_writer& out, const Value& value) const {
@@ -61,13 +64,22 @@ public:
         }
     }
 
+    template <class Edit>
+    static void update_slot(kept<Value>& slot, Edit&& edit) {
+        slot.bytes_.update(slot.value_, std::forward<Edit>(edit));
+    }
+
     friend bool operator==(const writer_bytes& a, const writer_bytes& b) noexcept {
         return a.empty() == b.empty() && a.bytes_.text() == b.bytes_.text();
     }
 
 private:
     [[nodiscard]] static crdt::shared_bytes unless_own(const Value& value, std::span<const std::byte> bytes) {
-        return std::ranges::equal(own_bytes(value), bytes)
+        byte_writer own;
+        own.reserve(bytes.size() + 16);
+        write_marked(own, value);
+        return own.size() == bytes.size() &&
+                       (bytes.empty() || std::memcmp(own.bytes().data(), bytes.data(), bytes.size()) == 0)
                    ? crdt::shared_bytes()
                    : crdt::shared_bytes(std::vector(bytes.begin(), bytes.end()));
     }
@@ -92,6 +104,11 @@ public:
     template <class Edit>
     static void update(Value& value, Edit&& edit) {
         std::forward<Edit>(edit)(value);
+    }
+
+    template <class Edit>
+    static void update_slot(Value& slot, Edit&& edit) {
+        std::forward<Edit>(edit)(slot);
     }
 
     friend bool operator==(const writer_bytes&, const writer_bytes&) = default;

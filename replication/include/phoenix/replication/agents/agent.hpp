@@ -12,7 +12,8 @@
 //
 // Any node can open any agent, and several nodes can update it at the same time. Copies of an agent are handles on the
 // same fields. The values of local fields last until their deadline or, without one, as long as this node has a handle
-// on the agent. Destroy all handles before the node.
+// on the agent, or on one of its fields. A handle pays only for the fields that it uses. Destroy all handles before the
+// node.
 #pragma once
 
 #include <phoenix/crdt/convert.hpp>
@@ -71,10 +72,6 @@ struct cache_status {
     /// The times that all entries were dropped, because the member list changed or the authority lapsed.
     std::uint64_t flushes = 0;
 };
-
-namespace detail {
-class field_slot;
-}
 
 /// A change of one field of an agent: see agent_service::on_change_prefix(). Valid during the callback.
 struct agent_event {
@@ -169,11 +166,11 @@ private:
                                                     std::function<void(const agent_event&)> callback,
                                                     std::function<void()> on_loaded) = 0;
 
-    /// Both throw like node::open_agent(). `index` is the position of a field in the struct.
+    /// Both throw like node::open_agent().
     [[nodiscard]] virtual std::shared_ptr<const void>
     layout_of(replication::detail::cpp_type state) const = 0;
-    [[nodiscard]] virtual std::shared_ptr<detail::field_slot>
-    open_slot(replication::detail::cpp_type state, std::size_t index, std::string_view id) = 0;
+    [[nodiscard]] virtual std::shared_ptr<detail::agent_handle>
+    open_handle(replication::detail::cpp_type state, std::string_view id) = 0;
 };
 
 // --- One agent.
@@ -236,10 +233,10 @@ public:
     agent(agent_service& owner, std::string_view id)
         : agent(std::static_pointer_cast<const State>(
               owner.layout_of(replication::detail::cpp_type_of<State>()))) {
-        for_each_field([&](field_base& member, std::size_t index) {
-            detail::field_access::bind(member,
-                                       owner.open_slot(replication::detail::cpp_type_of<State>(), index, id));
-        });
+        const std::shared_ptr<detail::agent_handle> handle =
+            owner.open_handle(replication::detail::cpp_type_of<State>(), id);
+        for_each_field(
+            [&](field_base& member, std::size_t /*index*/) { detail::field_access::bind(member, handle); });
     }
 
     agent(const agent&) = default;
@@ -366,6 +363,7 @@ public:
         replication::detail::cpp_type type;
         /// The position of the kind's first field in fields().
         std::size_t first_field = 0;
+        std::size_t field_count = 0;
         /// An instance of the struct, whose fields belong to no agent.
         std::shared_ptr<const void> layout;
     };
@@ -387,7 +385,8 @@ public:
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
             (add_field<State, Index>(name, boost::pfr::get<Index>(*layout), *layout, versions), ...);
         }(std::make_index_sequence<detail::member_count<State>()>());
-        kinds_.push_back({name, replication::detail::cpp_type_of<State>(), first, layout});
+        kinds_.push_back(
+            {name, replication::detail::cpp_type_of<State>(), first, fields_.size() - first, layout});
         return *this;
     }
 

@@ -36,6 +36,9 @@ class request_client;
 class keyspace_machine;
 class watch_client;
 struct service_state;
+
+/// Copies the value of an object to the reader of a keyspace.
+using value_copier = std::function<void(const stored_object&)>;
 } // namespace detail
 
 /// State that a program keeps beside one copy of a shard, such as an index of the objects. See
@@ -159,7 +162,8 @@ public:
     /// Calls `callback` with the present state, which may be bottom, and then after changes and at the deadline.
     [[nodiscard]] subscription watch_raw(const object_type& type, std::string key, change_callback callback);
 
-    /// Subscribes to patches. For a single key, too, they start from bottom, and `on_loaded` is called.
+    /// Subscribes to patches. For a single key, too, they start from bottom, and `on_loaded` is called. A request for
+    /// events needs no `callback`.
     [[nodiscard]] subscription follow(replication::detail::follow_request request,
                                       replication::detail::patch_callback callback);
 

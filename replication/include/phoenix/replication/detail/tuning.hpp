@@ -59,7 +59,8 @@ struct store_options {
     crdt::hybrid_clock_options clock = {};
 
     /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
-    /// number grows if that avoids conversions. A store with at most `unpacked_objects_min` objects packs none.
+    /// number grows if that avoids conversions. A store with at most `unpacked_objects_min` objects packs none. Unless
+    /// the two are equal, objects that cannot be changed in place also stay unpacked while they are being changed.
     std::size_t unpacked_objects_min = 2048;
     std::size_t unpacked_objects_max = 32UL * 1024;
 
@@ -109,8 +110,8 @@ struct delta_tuning {
     /// which keeps the changes of node::batch() together, and takes one turn at each end.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
-    /// Bytes of a large delta or a state transfer that are encoded per link in one tick, rounded up to whole frames. A
-    /// delta counts as large if it exceeds this size and needs several frames (large_delta.hpp).
+    /// Bytes of a large delta that are encoded per link in one tick, rounded up to whole frames. A delta counts as large
+    /// if it exceeds this size and needs several frames (large_delta.hpp).
     std::size_t step_bytes = 256UL * 1024;
 
     /// The time for which a batch collects changes under sustained load, which is more than eight changes in this time.

@@ -4,6 +4,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/detail/assign_in_place.hpp>
 #include <phoenix/crdt/detail/dotted_values.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
@@ -396,8 +397,8 @@ public:
 
     [[nodiscard]] static cell read(crdt::byte_reader& in) {
         cell made;
-        made.times_ = write_times::read(in);
-        made.body_ = crdt::read_value<body>(in);
+        crdt::detail::assign_in_place(made.times_, [&] { return write_times::read(in); });
+        crdt::detail::assign_in_place(made.body_, [&] { return crdt::read_value<body>(in); });
         return made;
     }
 

@@ -26,6 +26,31 @@ struct field_handle {
     shared_floor floor;
 };
 
+/// The result of one node::open_agent(), which the agent's copies and their fields share. It opens each field at its
+/// first use, and keeps it open from then on.
+class agent_handle {
+public:
+    explicit agent_handle(std::size_t field_count) : fields_(field_count) {}
+
+    agent_handle(const agent_handle&) = delete;
+    agent_handle& operator=(const agent_handle&) = delete;
+    virtual ~agent_handle() = default;
+
+    /// `position` is that of the field in its struct.
+    [[nodiscard]] const field_handle& field(std::size_t position) {
+        if (fields_[position].slot == nullptr) {
+            open(position);
+        }
+        return fields_[position];
+    }
+
+protected:
+    /// Sets an element of `fields_`.
+    virtual void open(std::size_t position) = 0;
+
+    std::vector<field_handle> fields_;
+};
+
 /// Lets `work` outlive the last handle on a field.
 template <class Result>
 [[nodiscard]] net::task<Result> keep_open([[maybe_unused]] std::shared_ptr<field_slot> slot,
@@ -63,20 +88,26 @@ public:
     [[nodiscard]] net::task<result<>> resolve(raft::operation_id which, const call_options& options = {});
 
 protected:
+    using byte_strategy = crdt::conflict::strategy<detail::encoded_value>;
+
     field_base() = default;
 
-    explicit field_base(const policy& chosen, crdt::conflict::strategy<detail::encoded_value> strategy = {})
-        : declared_(chosen), strategy_(std::move(strategy)) {}
+    explicit field_base(const policy& chosen) : declared_(chosen) {}
 
-    /// Throws errc::invalid_options unless the field belongs to an agent.
-    [[nodiscard]] detail::field_slot& any_slot() const {
-        if (slot_ == nullptr) [[unlikely]] {
+    field_base(const policy& chosen, byte_strategy strategy)
+        : declared_(chosen), strategy_(std::make_shared<const byte_strategy>(std::move(strategy))) {}
+
+    /// Opens the field if this is its first use. Throws errc::invalid_options unless the field belongs to an agent.
+    [[nodiscard]] const detail::field_handle& opened() const {
+        if (agent_ == nullptr) [[unlikely]] {
             throw_unbound();
         }
-        return *slot_;
+        return agent_->field(position_);
     }
 
-    [[nodiscard]] const detail::shared_floor& floor() const noexcept { return floor_; }
+    [[nodiscard]] detail::field_slot& any_slot() const { return *opened().slot; }
+
+    [[nodiscard]] const detail::shared_floor& floor() const { return opened().floor; }
 
 private:
     friend detail::field_access;
@@ -84,34 +115,33 @@ private:
     [[noreturn]] static void throw_unbound();
 
     policy declared_;
-    crdt::conflict::strategy<detail::encoded_value> strategy_;
-    /// The position in the struct. Set only in the schema's own instance of the struct.
+    /// Null if the field has none. It is shared, since each node::open_agent() copies all fields.
+    std::shared_ptr<const byte_strategy> strategy_;
+    /// The position in the struct. It is set in the schema's own instance, which agents copy.
     std::size_t position_ = 0;
-    std::shared_ptr<detail::field_slot> slot_;
-    detail::shared_floor floor_;
+    std::shared_ptr<detail::agent_handle> agent_;
 };
 
 /// The private parts of a field, for schemas, agents and snapshots.
 struct detail::field_access {
-    static void bind(field_base& field, std::shared_ptr<field_slot> slot) {
-        field.floor_ = slot->make_floor();
-        field.slot_ = std::move(slot);
+    static void bind(field_base& field, const std::shared_ptr<agent_handle>& agent) noexcept {
+        field.agent_ = agent;
     }
 
-    [[nodiscard]] static field_handle handle(const field_base& field) {
-        return {bound_slot(field), field.floor_};
-    }
+    /// These two throw like field_base::opened().
+    [[nodiscard]] static field_handle handle(const field_base& field) { return field.opened(); }
 
-    /// Throws like field_base::any_slot().
     [[nodiscard]] static std::shared_ptr<field_slot> bound_slot(const field_base& field) {
-        return {field.slot_, &field.any_slot()};
+        return field.opened().slot;
     }
 
     [[nodiscard]] static std::size_t& position(field_base& field) noexcept { return field.position_; }
 
     [[nodiscard]] static std::size_t position(const field_base& field) noexcept { return field.position_; }
 
-    [[nodiscard]] static const auto& strategy(const field_base& field) noexcept { return field.strategy_; }
+    [[nodiscard]] static field_base::byte_strategy strategy(const field_base& field) {
+        return field.strategy_ != nullptr ? *field.strategy_ : field_base::byte_strategy();
+    }
 };
 
 } // namespace phoenix::replication::agents

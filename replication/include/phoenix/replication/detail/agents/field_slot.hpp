@@ -98,7 +98,7 @@ struct field_definition {
     const object_type* stored = nullptr;
     value_rules values;
     std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
-                                             std::string_view agent) = nullptr;
+                                             std::string key) = nullptr;
 
     /// True in the tiers that keep their values in cells.
     [[nodiscard]] bool has_cells() const noexcept {
@@ -226,7 +226,8 @@ using shared_floor = std::shared_ptr<read_floor>;
 
 class field_slot {
 public:
-    field_slot(field_context& context, const field_definition& field, std::string_view agent);
+    /// `key` is a result of key_of() for this field.
+    field_slot(field_context& context, const field_definition& field, std::string key);
     field_slot(const field_slot&) = delete;
     field_slot& operator=(const field_slot&) = delete;
     virtual ~field_slot();

@@ -115,8 +115,8 @@ void define(field_definition& field) {
     field.type = type_name<T>();
     field.shape = field_shape<T>();
     field.make_slot = [](field_context& context, const field_definition& of,
-                         std::string_view agent) -> std::unique_ptr<field_slot> {
-        return std::unique_ptr<field_slot>(new slot_of<T>(context, of, agent));
+                         std::string key) -> std::unique_ptr<field_slot> {
+        return std::unique_ptr<field_slot>(new slot_of<T>(context, of, std::move(key)));
     };
     if constexpr (mergeable<T>) {
         field.cells.reset(new cell_type_of<T>());

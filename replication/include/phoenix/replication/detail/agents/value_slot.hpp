@@ -222,15 +222,27 @@ public:
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
             using held = crdt::value_slot<T>;
             held value = before ? static_cast<value_slot&>(slot_).template decode<held>(*before) : held();
+            if (before && crdt::detail::writer_bytes<T>::of(value).empty()) [[likely]] {
+                // The stored bytes are this release's own encoding, so a comparison with them shows any change.
+                edit(value, [this](T& known) { call_repeatable(function_, known); });
+                const std::string_view after = to_bytes(value, slot_.buffer());
+                is_modification = after != *before;
+                return after;
+            }
+            edit(value, [this](T& known) { call(known); });
+            return to_bytes(value, slot_.buffer());
+        }
+
+        template <class Edit>
+        static void edit(crdt::value_slot<T>& value, const Edit& change) {
             try {
-                crdt::update_slot<T>(value, [this](T& known) { call(known); });
+                crdt::update_slot<T>(value, change);
             } catch (const std::system_error& e) {
                 if (e.code() != crdt::errc::unknown_members) {
                     throw;
                 }
                 throw refusal(e.code(), e.what());
             }
-            return to_bytes(value, slot_.buffer());
         }
 
         /// Compares the known members only, since the stored bytes may come from another release.

@@ -101,11 +101,10 @@ struct journal_content {
 [[nodiscard]] std::uint64_t last_segment_number(const journal_content& found) noexcept;
 
 /// Calls visit(record) for each record from number `from` on, in order. The record is valid until visit() returns.
-/// After every 64 KiB, awaits pause(), or yields to other tasks if `pause` is empty. Throws the errors of net::file,
+/// The visits count as background work (net/background.hpp), so the task pauses between them. Throws the errors of net::file,
 /// and errc::unsupported_format.
 [[nodiscard]] net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
                                                       std::function<void(const record&)> visit,
-                                                      std::function<net::task<>()> pause = {},
                                                       journal_series series = journal_series::first);
 
 } // namespace phoenix::replication

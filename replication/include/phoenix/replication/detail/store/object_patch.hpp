@@ -9,7 +9,6 @@
 #pragma once
 
 #include <phoenix/crdt/detail/byte_rope.hpp>
-#include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
 #include <phoenix/replication/events.hpp>
@@ -24,7 +23,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -74,6 +72,32 @@ enum class first_state : std::uint8_t {
     omitted,
 };
 
+/// Gets the value and the change_event of a type that the subscriber knows.
+using event_callback = std::function<void(const void* value, const void* event)>;
+
+/// An event_source of any type.
+class any_event_source : public net::detail::pooled {
+public:
+    /// `object` is null for bottom.
+    using factory = std::unique_ptr<any_event_source> (*)(const stored_object* object);
+
+    virtual ~any_event_source() = default;
+
+    virtual void apply(const object_patch& patch, const event_callback& notify) = 0;
+
+    /// Reports the change from the state of `before` to that of this source, which may be the same. `was_hidden` is
+    /// true if the subscribers have been told that the earlier state has expired. The times are as in object_patch.
+    virtual void succeed(const any_event_source& before, bool was_hidden, std::string_view key,
+                         std::uint64_t first_time, std::uint64_t last_time, const event_callback& notify) = 0;
+
+    /// Reports the state as added, if it exists.
+    virtual void greet(std::string_view key, const event_callback& notify) const = 0;
+
+    /// True if the state has content, and the subscribers have last been told that it has expired.
+    [[nodiscard]] virtual bool is_hidden() const = 0;
+    [[nodiscard]] virtual bool is_bottom() const = 0;
+};
+
 struct follow_request {
     const object_type* type = nullptr;
     std::string key = {};
@@ -88,18 +112,30 @@ struct follow_request {
     /// Finds the objects under the prefix by examining all objects, so that their keys need not be kept in order.
     bool examines_all = false;
     first_state first = first_state::whole;
+    /// If these are set, the subscriber gets events instead of patches: see events_of().
+    any_event_source::factory make_source = nullptr;
+    event_callback on_event = {};
 };
 
 // These three call change_feed, whose header is not installed.
 [[nodiscard]] subscription watch(change_feed& changes, const object_type& type, std::string key,
                                  change_callback callback, std::function<void()> on_loaded);
-[[nodiscard]] subscription watch(change_feed& changes, follow_request request, patch_callback callback);
+[[nodiscard]] subscription report(change_feed& changes, follow_request request);
 [[nodiscard]] subscription follow(change_feed& changes, follow_request request, patch_callback callback);
+
+/// Leaves a packed object as it is.
+template <class T>
+[[nodiscard]] T copy_of(const stored_object& object) {
+    if (stored_object::state_buffer room; object.is_packed()) {
+        return crdt::decode<T>(object.encoded_state(room));
+    }
+    return typed_object<T>::from(object).state();
+}
 
 template <class T>
 [[nodiscard]] std::unique_ptr<object_delta> snapshot_of(const stored_object& object) {
     auto copy = std::make_unique<typed_delta<T>>();
-    copy->delta = *state_view<T>(object);
+    copy->delta = copy_of<T>(object);
     return copy;
 }
 
@@ -201,45 +237,53 @@ public:
     using value_type = visible_type<T>;
     using callback = std::function<void(const value_type&, const change_event<value_type>&)>;
 
-    /// True if the source is as good as new.
-    [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(state_); }
-
     /// Applies the whole patch even if `notify` throws, and then rethrows the first exception.
-    void apply(const object_patch& patch, const callback& notify) {
+    template <class Notify>
+    void apply(const object_patch& patch, const Notify& notify) {
+        advance(state_, patch.key, patch.first_time, patch.last_time, notify, [&](bool needs_diff) {
+            return needs_diff ? apply_and_diff(state_, patch) : (apply_patch(state_, patch), std::nullopt);
+        });
+    }
+
+protected:
+    /// `step(needs_diff)` makes `state_` the successor of `before`, and returns the change if that is needed.
+    template <class Notify, class Step>
+    void advance(const T& before, std::string_view key, std::uint64_t first_time, std::uint64_t last_time,
+                 const Notify& notify, const Step& step) {
         std::exception_ptr failure;
         const auto report = [&](change_kind kind, event_diff<value_type>&& difference) {
             exists_ = kind == change_kind::added || kind == change_kind::changed;
             try {
                 notify(exists_ ? value_in(state_) : empty_value<value_type>(),
-                       {std::move(difference), kind, patch.key, exists_ && has_conflict(state_)});
+                       change_event<value_type>{std::move(difference), kind, key,
+                                                exists_ && has_conflict(state_)});
             } catch (...) {
                 failure = failure != nullptr ? failure : std::current_exception();
             }
         };
-        const auto expire = [&](std::uint64_t now) {
-            if (exists_ && end_of(state_) <= now) {
-                report(change_kind::expired, between(value_in(state_), empty_value<value_type>()));
+        const auto expire = [&](const T& state, std::uint64_t now) {
+            if (exists_ && end_of(state) <= now) {
+                report(change_kind::expired, between(value_in(state), empty_value<value_type>()));
             }
         };
 
-        expire(patch.first_time);
-        if (!exists_) {
-            apply_patch(state_, patch);
-            if (patch.last_time < end_of(state_)) {
+        expire(before, first_time);
+        const bool existed = exists_;
+        if (auto difference = step(existed); !existed) {
+            if (last_time < end_of(state_)) {
                 report(change_kind::added, between(empty_value<value_type>(), value_in(state_)));
             }
-        } else if (auto difference = apply_and_diff(state_, patch); end_of(state_) == 0) {
+        } else if (end_of(state_) == 0) {
             report(change_kind::removed, difference ? *std::move(difference) : event_diff<value_type>());
         } else if (difference) {
             report(change_kind::changed, *std::move(difference));
         }
-        expire(patch.last_time);
+        expire(state_, last_time);
         if (failure != nullptr) {
             std::rethrow_exception(failure);
         }
     }
 
-private:
     [[nodiscard]] static event_diff<value_type> between(const value_type& before, const value_type& after) {
         if constexpr (crdt::lattice<value_type>) {
             return crdt::diff_between(before, after);
@@ -251,6 +295,58 @@ private:
     T state_ = T();
     /// True if the subscriber has last seen the value in `state_`, and false if it has seen bottom.
     bool exists_ = false;
+};
+
+/// The source for the objects of a store. It begins with a copy of one.
+template <class T>
+class stored_event_source final : public any_event_source, private event_source<T> {
+public:
+    [[nodiscard]] static std::unique_ptr<any_event_source> make(const stored_object* object) {
+        auto made = std::make_unique<stored_event_source>();
+        if (object != nullptr) {
+            crdt::detail::assign_in_place(made->state_, [&] { return copy_of<T>(*object); });
+        }
+        return made;
+    }
+
+    void apply([[maybe_unused]] const object_patch& patch,
+               [[maybe_unused]] const event_callback& notify) override {
+        // The feed compares the states of the other types.
+        if constexpr (!crdt::detail::has_plain_form<T>) {
+            event_source<T>::apply(patch, typed(notify));
+        }
+    }
+
+    void succeed(const any_event_source& before, bool was_hidden, std::string_view key,
+                 std::uint64_t first_time, std::uint64_t last_time, const event_callback& notify) override {
+        const T& earlier = static_cast<const stored_event_source&>(before).state_;
+        this->exists_ = !was_hidden && end_of(earlier) != 0;
+        this->advance(earlier, key, first_time, last_time, typed(notify), [&](bool needs_diff) {
+            return needs_diff && &before != this
+                       ? unless_empty(this->between(value_in(earlier), value_in(this->state_)))
+                       : std::nullopt;
+        });
+    }
+
+    void greet(std::string_view key, const event_callback& notify) const override {
+        if (this->exists_) {
+            const value_type& value = value_in(this->state_);
+            typed(notify)(value, {this->between(empty_value<value_type>(), value), change_kind::added, key});
+        }
+    }
+
+    [[nodiscard]] bool is_hidden() const override { return !this->exists_ && end_of(this->state_) != 0; }
+
+    [[nodiscard]] bool is_bottom() const override { return crdt::is_bottom(this->state_); }
+
+private:
+    using value_type = visible_type<T>;
+
+    [[nodiscard]] static auto typed(const event_callback& notify) noexcept {
+        return [&notify](const value_type& value, const change_event<value_type>& event) {
+            notify(&value, &event);
+        };
+    }
 };
 
 /// The owner of an event callback. One patch may cause several events, and any of them may end the subscription.
@@ -275,53 +371,23 @@ struct event_subscriber {
     subscription patches;
 };
 
-/// Reports the present state of one object, and its changes.
+/// Returns the request for the present state of one object, or of those under a prefix, and for their changes.
 template <class T>
-[[nodiscard]] subscription watch_object(change_feed& changes, const object_type& type, std::string key,
-                                        typename event_source<T>::callback callback,
-                                        std::function<void()> on_loaded) {
-    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
-        return watch(changes,
-                     {.type = &type,
-                      .key = std::move(key),
-                      .wants_expiry = true,
-                      .snapshot = &snapshot_of<T>,
-                      .on_loaded = std::move(on_loaded)},
-                     [source = event_source<T>(), guarded](const shared_patch& patch) mutable {
-                         source.apply(*patch, guarded);
-                     });
-    });
-}
-
-/// Returns a function that turns the patches of any number of objects into events. The patches start from bottom.
-template <class T>
-[[nodiscard]] patch_callback events_by_key(typename event_source<T>::callback callback) {
-    using source_table =
-        std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
-    return [sources = source_table(), notify = std::move(callback)](const shared_patch& patch) mutable {
-        const auto found = sources.try_emplace(patch->key).first;
-        found->second.apply(*patch, notify);
-        if (found->second.is_bottom()) {
-            sources.erase(found);
-        }
-    };
-}
-
-/// Reports the present objects under a prefix, and their changes.
-template <class T>
-[[nodiscard]] subscription watch_prefix(change_feed& changes, const object_type& type, std::string prefix,
-                                        typename event_source<T>::callback callback,
-                                        std::function<void()> on_loaded) {
-    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
-        return follow(changes,
-                      {.type = &type,
-                       .key = std::move(prefix),
-                       .is_prefix = true,
-                       .wants_expiry = true,
-                       .snapshot = &snapshot_of<T>,
-                       .on_loaded = std::move(on_loaded)},
-                      events_by_key<T>(std::move(guarded)));
-    });
+[[nodiscard]] follow_request events_of(const object_type& type, std::string key, bool is_prefix,
+                                       typename event_source<T>::callback callback,
+                                       std::function<void()> on_loaded) {
+    using value_type = visible_type<T>;
+    return {.type = &type,
+            .key = std::move(key),
+            .is_prefix = is_prefix,
+            .wants_expiry = true,
+            .snapshot = &snapshot_of<T>,
+            .on_loaded = std::move(on_loaded),
+            .make_source = &stored_event_source<T>::make,
+            .on_event = [notify = std::move(callback)](const void* value, const void* event) {
+                notify(*static_cast<const value_type*>(value),
+                       *static_cast<const change_event<value_type>*>(event));
+            }};
 }
 
 } // namespace detail

@@ -15,10 +15,13 @@
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/memory.hpp>
+#include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/background.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/dot_loans.hpp>
 #include <phoenix/replication/detail/store/object_table.hpp>
+#include <phoenix/replication/detail/store/plain_changes.hpp>
 #include <phoenix/replication/detail/store/provisional_deadlines.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
@@ -55,6 +58,21 @@ struct join_marks {
     std::span<const crdt::dot_vector* const> own = {};
 
     [[nodiscard]] bool empty() const noexcept { return theirs == nullptr && own.empty(); }
+};
+
+class object_store;
+
+/// An object whose type is a plain_register_state, during one call of object::update().
+struct value_place {
+    object_store& store;
+    const object_type& type;
+    std::string_view key;
+    /// The argument for object_table::find().
+    std::size_t& hint;
+    /// The wall time of the call. If the object could expire between a read and a write, old data would start it anew.
+    std::uint64_t now;
+    /// clear() takes effect only at the end of the call, or a later write in it would lose the object's deadline.
+    bool is_cleared = false;
 };
 
 class object_store {
@@ -119,6 +137,70 @@ public:
     /// Sets the deadline of an object whose type is `expirable`. Throws like edit().
     void expire_at(const object_type& type, std::string_view key, std::uint64_t time);
 
+    // --- The values of a plain_register_state T. The results are those of edit(), but a packed object stays packed.
+
+    /// False if the three functions below must not be used, since a change might be refused or undone.
+    [[nodiscard]] bool allows_plain_changes(std::string_view key) const noexcept {
+        return !is_restricted_ && key.size() <= options_.key_bytes_max && !deadlines_.is_recording() &&
+               !is_time_provisional();
+    }
+
+    /// Returns the visible value, or else Value().
+    template <class T, class Value>
+    [[nodiscard]] crdt::value_slot<Value> copy_value(const value_place& place) const {
+        const stored_object* const found = objects_.find(place.type, place.key, place.hint);
+        if (found == nullptr || place.is_cleared || found->is_removed() || found->deadline() <= place.now) {
+            return crdt::value_slot<Value>();
+        }
+        if (stored_object::state_buffer room; found->is_packed()) {
+            if (crdt::byte_reader in(only_payload(*found, room)); in.remaining() > 0) {
+                static_cast<void>(crdt::timestamp::read(in));
+                return crdt::read_value<crdt::value_slot<Value>>(in);
+            }
+        }
+        const auto& state = typed_object<T>::from(use(*found)).state().value();
+        return typename crdt::causal_register_store<Value>::view(state.store(), state.context()).slot();
+    }
+
+    template <class T, class Value>
+    void set_value(const value_place& place, crdt::detail::stamped<Value>&& written) {
+        const std::size_t bytes = crdt::detail::encoded_bytes_min(written.value);
+        // A large string is shared with the general delta, and would be copied by adopt_plain_change().
+        stored_object* const object = bytes < crdt::large_value_bytes && bytes <= value_limit_.bytes_max
+                                          ? find_plain_target(place)
+                                          : nullptr;
+        if (object != nullptr && !object->is_packed()) [[likely]] {
+            plain_change& change = begin_plain_change(*object);
+            const notification<typed_object<T>> at_end{*this, static_cast<typed_object<T>&>(*object)};
+            const crdt::dot_clock::scope writing(dots_);
+            return at_end.object.unrecorded_state().write_plainly(self_, change.writes, change.deadlines,
+                                                                  std::move(written));
+        }
+        if (object != nullptr && bytes < stored_object::packed_bytes_max) {
+            payload_.clear();
+            written.write(payload_);
+            if (rewrite_register(*object, std::nullopt)) {
+                return;
+            }
+            // The lower bound says little about a class with its own write().
+            if (payload_.size() > stored_object::packed_bytes_max) {
+                payload_ = crdt::byte_writer();
+            }
+        }
+        set_value_generally<T>(place, written);
+    }
+
+    /// Does nothing unless value_place::is_cleared.
+    template <class T>
+    void clear_value(const value_place& place) {
+        if (!place.is_cleared) [[likely]] {
+            return;
+        }
+        change_expiring<T>(place.type, place.key, place.hint, place.now, [&](auto& value, auto& delta) {
+            value.edit(self_, delta, [](auto editor) { editor.clear(); });
+        });
+    }
+
     /// Makes a local change to a packed object without unpacking it. Calls change(form, clock) with the plain form of
     /// its state (crdt/detail/plain_form.hpp) and the store's dot_clock. The form must stay plain, and its
     /// keep_last_change() must reduce it to the delta. Returns false, without any change, if change() does, or if the
@@ -126,7 +208,7 @@ public:
     template <class T, class Change>
     [[nodiscard]] bool change_packed(const object_type& type, std::string_view key, Change&& change) {
         stored_object* const object = objects_.find(type, key);
-        if (object == nullptr || !can_rewrite(*object) || is_restricted_ ||
+        if (object == nullptr || !can_rewrite(*object) || is_watched(*object) || is_restricted_ ||
             key.size() > options_.key_bytes_max) {
             return false;
         }
@@ -227,6 +309,9 @@ public:
     /// Writes the object's pending delta in the selected version (select_versions), and returns that version's id.
     std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const;
 
+    /// Like write_pending(), in the latest version.
+    void write_latest_pending(const stored_object& object, crdt::byte_writer& out) const;
+
     /// Writes the object's whole state in the selected version, and returns that version's id.
     std::uint64_t write_state(const stored_object& object, crdt::byte_writer& out) const;
 
@@ -305,7 +390,11 @@ public:
     [[nodiscard]] const crdt::hybrid_clock& timestamps() const noexcept { return clock_; }
 
     /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
-    [[nodiscard]] crdt::timestamp stamp() { return clock_.now(std::min(wall_time(), stamp_limit_us_)); }
+    [[nodiscard]] crdt::timestamp stamp() { return stamp_at(wall_time()); }
+
+    [[nodiscard]] crdt::timestamp stamp_at(std::uint64_t wall_us) {
+        return clock_.now(std::min(wall_us, stamp_limit_us_));
+    }
 
     /// Makes stamp() treat later wall times as `wall_us`. An empty value lifts the limit.
     void limit_stamps(std::optional<std::uint64_t> wall_us) noexcept {
@@ -443,7 +532,14 @@ public:
 
     /// Packs a limited number of objects that are not in use, which invalidates references to objects and states.
     /// Returns the time for the next call. Also call this after pending changes were settled.
-    net::monotonic_time pack(net::monotonic_time now) noexcept;
+    /// With `has_room`, objects that keep changing stay unpacked for some seconds, however many they are.
+    net::monotonic_time pack(net::monotonic_time now, bool has_room = false) noexcept;
+
+    /// Returns a slice for background work on the objects. It counts only steps, unless the store has a budget.
+    [[nodiscard]] net::background_slice background() const noexcept { return net::background_slice(budget_); }
+
+    /// `budget` must outlive the store.
+    void set_budget(net::background_budget& budget) noexcept { budget_ = &budget; }
 
     /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
     void set_packing_alert(std::function<void()> alert) noexcept;
@@ -522,9 +618,7 @@ private:
     struct notification {
         ~notification() {
             store.note_removal(object, object.shows_nothing());
-            for (change_observer* const each : store.observers_) {
-                each->changed_locally(object);
-            }
+            store.notify_local(object);
         }
 
         object_store& store;
@@ -561,6 +655,69 @@ private:
         }
     }
 
+    /// Calls update(value, delta) for the value of a crdt::expiring. `now` is the wall time, or else the present one.
+    template <class T, class Update>
+    void change_expiring(const object_type& type, std::string_view key, std::size_t& hint,
+                         std::optional<std::uint64_t> now, Update&& update) {
+        change_object<T>(type, key, &hint, [&]([[maybe_unused]] unpacked_object& stored, T& all, T& pending) {
+            // Without a deadline, the time does not matter.
+            const std::uint64_t deadline = all.deadline();
+            const std::uint64_t time = deadline == UINT64_MAX ? 0 : now ? *now : wall_time();
+            if constexpr (requires { all.start_anew(self_, pending); }) {
+                if (all.is_removed() || time >= deadline) {
+                    stored.start_anew(self_);
+                }
+                all.update_existing(self_, pending, std::forward<Update>(update));
+            } else {
+                all.update(self_, time, pending, std::forward<Update>(update));
+            }
+        });
+    }
+
+    template <class T, class Written>
+    [[gnu::noinline]] void set_value_generally(const value_place& place, Written& written) {
+        change_expiring<T>(place.type, place.key, place.hint, place.now, [&](auto& value, auto& delta) {
+            value.edit(self_, delta,
+                       [&](auto editor) { editor.set_slot(std::move(written.value), written.time); });
+        });
+    }
+
+    void notify_local(const stored_object& object) noexcept {
+        for (change_observer* const each : observers_) {
+            each->changed_locally(object);
+        }
+    }
+
+    // --- Plain changes (plain_changes.cpp).
+
+    /// Returns the object if it exists, and its next change can be a plain_change. Otherwise, returns null.
+    [[nodiscard]] stored_object* find_plain_target(const value_place& place);
+    /// The same for the result of a search, even if that has expired.
+    [[nodiscard]] stored_object* find_plain_target(stored_object* found);
+    /// Like begin_change(), for an unpacked result of find_plain_target().
+    [[nodiscard]] plain_change& begin_plain_change(stored_object& object);
+    /// Sets the deadline of a packed result of find_plain_target(); without one, writes `payload_`. Returns false, and
+    /// changes nothing, if the result might not fit into a block.
+    [[nodiscard]] bool rewrite_register(stored_object& packed, std::optional<std::uint64_t> deadline);
+    /// Like expire_at(). Returns false, and changes nothing, if that must do it.
+    [[nodiscard]] bool renew_plainly(const object_type& type, std::string_view key, std::uint64_t time);
+    /// Returns no bytes unless the register has exactly one value.
+    [[nodiscard]] static std::span<const std::byte> only_payload(const stored_object& packed,
+                                                                 stored_object::state_buffer& room);
+    void write_plain_change(const stored_object& object, crdt::byte_writer& out) const;
+    void adopt_plain_change(unpacked_object& object);
+    /// Adds a delta that has changed a packed object to `effect`. No bytes stand for its plain change.
+    void add_effect(const stored_object& object, std::span<const std::byte> delta,
+                    object_delta& effect) noexcept;
+
+    /// Must precede each other change of an object's values or pending delta.
+    unpacked_object& end_plain_change(unpacked_object& object) {
+        if (object.has_plain_change()) [[unlikely]] {
+            adopt_plain_change(object);
+        }
+        return object;
+    }
+
     /// Finds or creates an object, and records a local change of it. If an edit then throws halfway, the changes that
     /// it has made are still sent.
     [[nodiscard]] unpacked_object& begin_change(const object_type& type, std::string_view key,
@@ -581,12 +738,6 @@ private:
 
     /// Tells `deadlines_` if the object's deadline differs from `before`.
     void record_deadline(const stored_object& object, std::uint64_t before);
-
-    using writer = void (stored_object::*)(crdt::byte_writer& out) const;
-
-    std::uint64_t write(const stored_object& object, writer write, crdt::byte_writer& out) const;
-    static void write(const stored_object& object, writer write, std::uint64_t version,
-                      crdt::byte_writer& out);
 
     /// Returns null if no subscriber needs a delta of the object's changes.
     [[nodiscard]] object_delta* delta_of(const stored_object& object) const {
@@ -632,10 +783,9 @@ private:
         return !object.is_packed() && object.unpacked().is_used_;
     }
 
-    /// True if an object is packed, and needs no record of a change beside its new state. Subscribers need a delta. A
-    /// pending change is derived from the state, so that state must stay.
-    [[nodiscard]] bool can_rewrite(const stored_object& object) const noexcept {
-        return object.is_packed() && !object.is_pending() && !is_watched(object);
+    /// A pending change is derived from the state of a packed object, so that state must stay.
+    [[nodiscard]] static bool can_rewrite(const stored_object& object) noexcept {
+        return object.is_packed() && !object.is_pending();
     }
 
     /// Completes change_packed() with the state in `rewritten_`.
@@ -695,8 +845,11 @@ private:
     /// The result of sorted_pending(), and a buffer that it reuses.
     std::vector<stored_object*> sorted_;
     std::vector<object_order> order_;
-    /// A buffer for the new state of a packed object.
+    plain_changes plain_changes_;
+    /// Buffers for the new state of a packed object, and for the new value in it.
     crdt::byte_writer rewritten_;
+    crdt::byte_writer payload_;
+    net::background_budget* budget_ = nullptr;
     /// The result of the last find_or_skip(), since a batch has runs of one type.
     const object_type* recent_type_ = nullptr;
     std::uint64_t changes_ = 0;

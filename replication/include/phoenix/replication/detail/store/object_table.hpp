@@ -117,8 +117,9 @@ public:
     /// Frees the origin_of() an object that stays unpacked.
     void drop_origin(unpacked_object& object) noexcept;
 
-    /// Gives a packed object another state. Both states must be plain. The object stays in place if the state fits.
-    stored_object& rewrite(stored_object& packed, std::span<const std::byte> state);
+    /// Gives a packed object another state. The object stays in place if the state fits.
+    stored_object& rewrite(stored_object& packed, std::span<const std::byte> state,
+                           const crdt::detail::plain_facts& facts);
 
     /// Puts `copy` into the place of its original, which it returns.
     [[nodiscard]] std::unique_ptr<unpacked_object> replace(unpacked_object& original,

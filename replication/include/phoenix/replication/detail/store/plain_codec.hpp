@@ -1,6 +1,7 @@
 // The work on encoded states that a type with a plain form offers (crdt/detail/plain_form.hpp), without its C++ type.
 #pragma once
 
+#include <phoenix/crdt/detail/plain_causal.hpp>
 #include <phoenix/crdt/detail/plain_form.hpp>
 
 #include <cstddef>
@@ -12,35 +13,63 @@ namespace phoenix::replication {
 struct plain_codec {
     using bytes = std::span<const std::byte>;
 
-    bool (*is_plain)(bytes state);
-    /// Writes the encoded result, which is plain.
-    bool (*join)(bytes state, bytes delta, crdt::byte_writer& out);
+    /// See crdt::detail::plain_facts::is_simple.
+    bool (*is_simple)(bytes state);
+    /// Checks a state from another node.
+    bool (*examine)(bytes state, crdt::detail::plain_facts& facts);
+    /// Checks the delta, and writes the encoded result, which shows something.
+    bool (*join)(bytes state, bytes delta, crdt::byte_writer& out, crdt::detail::plain_facts& facts);
     bool (*write_content)(bytes state, crdt::byte_writer& out);
     /// Writes the delta of the change that object_store::change_packed() has made to this state.
     bool (*write_last_change)(bytes state, crdt::byte_writer& out);
+    /// Null unless the type is an expiring register, whose changes a store records as a plain_change.
+    crdt::detail::value_skipper skip_value;
+};
+
+template <class Form>
+concept expiring_register_form = requires(Form form) {
+    form.deadline;
+    decltype(form.value)::skip;
 };
 
 template <class Form>
 struct typed_plain_codec {
-    static bool is_plain(plain_codec::bytes state) {
+    static bool is_simple(plain_codec::bytes state) {
         Form form;
-        return crdt::detail::read_plain(state, form);
+        return read(state, form) && crdt::detail::facts_of(form).is_simple;
     }
 
-    static bool join(plain_codec::bytes state, plain_codec::bytes delta, crdt::byte_writer& out) {
-        Form mine;
-        Form theirs;
-        if (!crdt::detail::read_plain(delta, theirs) || !crdt::detail::read_plain(state, mine) ||
-            !mine.join(theirs)) {
+    static bool examine(plain_codec::bytes state, crdt::detail::plain_facts& facts) {
+        Form form;
+        if (!read(state, form)) {
             return false;
         }
-        crdt::detail::write_plain(out, mine);
+        crdt::detail::check_plain(form);
+        facts = crdt::detail::facts_of(form);
         return true;
+    }
+
+    static bool join(plain_codec::bytes state, plain_codec::bytes delta, crdt::byte_writer& out,
+                     crdt::detail::plain_facts& facts) {
+        Form mine;
+        Form theirs;
+        if (!read(delta, theirs) || !read(state, mine)) {
+            return false;
+        }
+        crdt::detail::check_plain(theirs);
+        if (!mine.join(theirs)) {
+            return false;
+        }
+        facts = crdt::detail::facts_of(mine);
+        if (!facts.is_removed) {
+            crdt::detail::write_plain(out, mine);
+        }
+        return !facts.is_removed;
     }
 
     static bool write_content(plain_codec::bytes state, crdt::byte_writer& out) {
         Form form;
-        if (!crdt::detail::read_plain(state, form)) {
+        if (!read(state, form) || crdt::detail::facts_of(form).is_removed) {
             return false;
         }
         form.write_content(out);
@@ -59,7 +88,17 @@ struct typed_plain_codec {
         return false;
     }
 
-    static constexpr plain_codec functions{is_plain, join, write_content, write_last_change};
+    static bool read(plain_codec::bytes state, Form& form) { return crdt::detail::read_plain(state, form); }
+
+    static constexpr crdt::detail::value_skipper skipper() noexcept {
+        if constexpr (expiring_register_form<Form>) {
+            return decltype(Form::value)::skip;
+        }
+        return nullptr;
+    }
+
+    static constexpr plain_codec functions{is_simple,     examine,           join,
+                                           write_content, write_last_change, skipper()};
 };
 
 /// Returns null if T has no plain form.

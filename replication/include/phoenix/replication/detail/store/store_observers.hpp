@@ -14,8 +14,8 @@
 
 namespace phoenix::replication {
 
-/// An observer that is called after each change. Must not change the store. The object is unpacked, unless its state is
-/// plain (crdt/detail/plain_form.hpp).
+/// An observer that is called after each change. Must not change the store. The object may be packed if its type has
+/// a plain form (crdt/detail/plain_form.hpp).
 class change_observer {
 public:
     virtual ~change_observer() = default;
@@ -66,8 +66,11 @@ public:
     /// Decides whether a new object is watched.
     [[nodiscard]] virtual bool watches(const stored_object& object) const noexcept = 0;
 
-    /// Called before a write or a join. Returns the delta into which the store joins the effect, or null.
+    /// Called before each change that readers may see. Returns the delta into which the store joins the effect, or null.
     [[nodiscard]] virtual object_delta* delta_for(const stored_object& object) = 0;
+
+    /// Called before an object is erased that was created for a join without effect. Erasure observers are not told.
+    virtual void discarding(const stored_object& object) noexcept = 0;
 
     /// Called after a change that no delta describes.
     virtual void replaced(const stored_object& object) noexcept = 0;

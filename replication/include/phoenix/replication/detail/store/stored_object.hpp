@@ -24,7 +24,8 @@
 
 namespace phoenix::crdt::detail {
 class deadlines;
-}
+struct plain_deadlines;
+} // namespace phoenix::crdt::detail
 
 namespace phoenix::replication {
 
@@ -101,7 +102,8 @@ public:
     /// crdt::decode_error.
     bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const;
 
-    /// Writes the join of all local changes since clear_pending(); bottom if there were none.
+    /// Writes the join of all local changes since clear_pending(); bottom if there were none. Precondition: not
+    /// has_plain_change(). object_store::write_pending() has no such precondition.
     void write_pending(crdt::byte_writer& out) const;
 
     [[nodiscard]] bool has_garbage() const;
@@ -131,6 +133,9 @@ public:
 
     /// True if the object is among object_store::sorted_pending().
     [[nodiscard]] bool is_pending() const noexcept { return is_pending_; }
+
+    /// True if the store has the pending changes, as a plain_change.
+    [[nodiscard]] bool has_plain_change() const noexcept { return has_plain_change_; }
 
     /// The number of the object's last change (object_store::changes).
     [[nodiscard]] std::uint64_t changed() const noexcept {
@@ -171,6 +176,7 @@ private:
     /// The epoch of the working set in which the object was last needed while it was no member; 0 if never.
     std::uint32_t missed_in_ : 8 = 0;
     std::uint32_t is_pending_ : 1 = 0;
+    std::uint32_t has_plain_change_ : 1 = 0;
     std::uint32_t is_watched_ : 1 = 0;
     std::uint32_t is_removed_ : 1 = 0;
 
@@ -214,7 +220,7 @@ public:
     virtual void join(std::span<const std::byte> delta, object_delta* effect) = 0;
 
     /// Like join(), but only for a plain delta (crdt/detail/plain_form.hpp). Returns false if it has left the join to
-    /// that function. Changes nothing if it throws.
+    /// that function. Throws crdt::decode_error before any change.
     [[nodiscard]] virtual bool join_plain(std::span<const std::byte> delta) = 0;
 
     /// Joins a state unless all of it is known already. Returns true if it was joined.
@@ -251,6 +257,12 @@ public:
     /// typed_object::change().
     virtual void start_anew(const crdt::replica_id& here) = 0;
     virtual void expire_at(const crdt::replica_id& here, std::uint64_t time, object_delta* effect) = 0;
+
+    /// Only for a type with plain_codec::skip_value. The first is like expire_at(). The second writes the payload of the
+    /// register's only value (crdt::detail::plain_writes).
+    virtual void renew(const crdt::replica_id& here, std::uint64_t time,
+                       crdt::detail::plain_deadlines& delta) = 0;
+    virtual void write_payload(crdt::byte_writer& out) const = 0;
 
     // --- Garbage collection (crdt/gc.hpp). Each function does nothing if the type lacks support.
     // `stable` is an encoded state; empty means the current state.
@@ -321,6 +333,9 @@ private:
     /// True if the object was used since the working set's last visit. It is then a member of that set.
     bool is_used_ = false;
     bool is_guest_ = false;
+    bool is_busy_ = false;
+    /// True if a write or a delta has changed the object since that visit, other than the one that created it.
+    bool is_rewritten_ = false;
     /// True if the state may have changed without a change number since the object entered the working set.
     bool is_cleaned_ = false;
 };

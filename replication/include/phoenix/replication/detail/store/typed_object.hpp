@@ -9,6 +9,7 @@
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/net/detail/frame_pool.hpp>
+#include <phoenix/replication/detail/store/plain_codec.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 
 #include <concepts>
@@ -55,6 +56,11 @@ concept expirable =
     crdt::removable<T> && requires(T& state, const crdt::replica_id& here, std::uint64_t time) {
         { state.expire_at(here, time) } -> std::same_as<T>;
     };
+
+/// True for the state of a `value` (types.hpp), whose local changes a store records as a plain_change.
+template <class T>
+concept plain_register_state =
+    crdt::detail::has_plain_form<T> && expiring_register_form<typename T::plain_form>;
 
 /// True for crdt::bounded_counter.
 template <class T>
@@ -117,12 +123,16 @@ public:
 
     [[nodiscard]] const T& state() const noexcept { return state_; }
 
+    /// Only for changes that the store records itself.
+    [[nodiscard]] T& unrecorded_state() noexcept { return state_; }
+
     /// True if the pending delta is not bottom.
     [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
 
     /// The same for an object in either form.
     [[nodiscard]] static bool has_delta(const stored_object& object) {
-        return object.is_packed() ? object.is_pending() : from(object).has_delta();
+        return object.is_packed() ? object.is_pending()
+                                  : object.has_plain_change() || from(object).has_delta();
     }
 
     /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
@@ -278,8 +288,26 @@ public:
     void expire_at([[maybe_unused]] const crdt::replica_id& here, [[maybe_unused]] std::uint64_t time,
                    [[maybe_unused]] object_delta* effect) override {
         if constexpr (expirable<T>) {
-            (void)pending(); // allocates before the state changes
+            T& delta = pending(); // allocates before the state changes
+            if constexpr (requires { state_.renew(here, time, delta); }) {
+                if (effect == nullptr) {
+                    return state_.renew(here, time, delta);
+                }
+            }
             add_delta(state_.expire_at(here, time), effect);
+        }
+    }
+
+    void renew([[maybe_unused]] const crdt::replica_id& here, [[maybe_unused]] std::uint64_t time,
+               [[maybe_unused]] crdt::detail::plain_deadlines& delta) override {
+        if constexpr (plain_register_state<T>) {
+            state_.renew(here, time, delta);
+        }
+    }
+
+    void write_payload([[maybe_unused]] crdt::byte_writer& out) const override {
+        if constexpr (plain_register_state<T>) {
+            state_.value().store().write_payload(out);
         }
     }
 
