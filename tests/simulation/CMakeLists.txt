@@ -85,6 +85,8 @@ if(NOT PHOENIX_SANITIZE)
 endif()
 # In this seed, a shard is idle when the pause of its garbage collection for a backup ends.
 phoenix_command_test(simulation/shards_idle_after_backup phoenix_sim --scenario shards --seeds 87 --timeout 600)
+# The disk of the founder fails while it bootstraps the group.
+phoenix_command_test(simulation/raft_founding_is_lost phoenix_sim --scenario raft --seeds 118 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

@@ -72,11 +72,17 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
     return plan;
 }
 
-void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random) {
+/// Returns the time by which the last stall of a disk will be over, since world::calm() does not end it.
+[[nodiscard]] net::nanoseconds disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random) {
+    net::nanoseconds stalls_end{0};
     nodes.add_members(chosen != theme::changing_members);
     const net::nanoseconds end = nodes.world().elapsed() + raft_faulty_time;
     while (nodes.world().elapsed() < end && nodes.violation().empty()) {
+        const std::uint64_t stalls = nodes.world().counted_on_disks().stalls;
         nodes.run_for(std::chrono::milliseconds(random.between(20, 300)));
+        if (nodes.world().counted_on_disks().stalls != stalls) {
+            stalls_end = nodes.world().elapsed() + net::sim::disk_plan().stall;
+        }
         if (chosen == theme::changing_members) {
             nodes.disturb_members();
         } else if (chosen == theme::orderly_stops && random.below(4) == 0) {
@@ -88,10 +94,12 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
             nodes.start_all();
         }
     }
+    return stalls_end;
 }
 
 /// Ends all faults, and checks that the group recovers. Returns an error, or an empty string.
-[[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape, net::nanoseconds round_trip) {
+[[nodiscard]] std::string recover(raft_cluster& nodes, const raft_shape& shape, net::nanoseconds round_trip,
+                                  net::nanoseconds stalls_end) {
     nodes.world().calm();
     nodes.add_members(true);
     const raft_cluster::link_traffic traffic = nodes.received_bytes();
@@ -109,7 +117,7 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     // The faults may have lengthened the timeouts, and new links have not measured their round trips yet. The answer of a
     // node that was paused can lengthen a timeout even now.
     net::nanoseconds timeout = 4 * round_trip;
-    const auto is_decided = [&, began = nodes.world().elapsed()] {
+    const auto is_decided = [&, began = std::max(nodes.world().elapsed(), stalls_end)] {
         timeout = std::max(timeout, nodes.election_timeout());
         return nodes.has_leader() || nodes.world().elapsed() - began > 3 * timeout;
     };
@@ -142,9 +150,9 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
     const net::sim::plan plan = options.adjusted(draw_plan(options.seed, shape));
     raft_cluster nodes(options.seed, plan, shape, clients, options.journal);
     nodes.run_until([&] { return nodes.is_complete(); }, 10s + 50 * shape.round_trip);
-    disturb(nodes, chosen, random);
+    const net::nanoseconds stalls_end = disturb(nodes, chosen, random);
     // Without long links in the shape, the plan still draws a latency of up to 20 ms.
-    std::string wrong = recover(nodes, shape, 2 * plan.latency);
+    std::string wrong = recover(nodes, shape, 2 * plan.latency, stalls_end);
     if (!nodes.violation().empty()) {
         wrong = nodes.violation();
     } else if (const std::string seen = nodes.clients().judge(); !seen.empty()) {

@@ -75,7 +75,8 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
 }
 
 void group_driver::report_founding() {
-    if (has_reported_founding_) {
+    // Peers keep a founding. If a crash took it from this node, they would refuse the node after its second attempt.
+    if (has_reported_founding_ || (is_founder_ && group_.core().log().applied() == log_index(0))) {
         return;
     }
     if (const std::uint64_t cluster_id = group_.core().log().members().cluster_id; cluster_id != 0) {
@@ -314,6 +315,7 @@ void group_driver::send(std::vector<message>& messages) {
 
 void group_driver::found(std::shared_ptr<bootstrap_request> request) {
     ++bootstraps_;
+    is_founder_ = true;
     ++group_.claims; // the bootstrap goes on even if its caller is cancelled
     work_.spawn(run_bootstrap(std::move(request)));
 }
@@ -325,6 +327,7 @@ net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> reque
     });
     try {
         co_await store_.found();
+        report_founding();
     } catch (const std::system_error&) {
         request->failure = std::current_exception();
     }

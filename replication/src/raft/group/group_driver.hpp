@@ -110,6 +110,8 @@ private:
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
     bool has_reported_founding_ = false;
+    /// True if this process has begun to bootstrap the group. That is on the disk once an entry is applied.
+    bool is_founder_ = false;
 };
 
 } // namespace phoenix::replication::raft
