@@ -87,6 +87,8 @@ endif()
 phoenix_command_test(simulation/shards_idle_after_backup phoenix_sim --scenario shards --seeds 87 --timeout 600)
 # The disk of the founder fails while it bootstraps the group.
 phoenix_command_test(simulation/raft_founding_is_lost phoenix_sim --scenario raft --seeds 118 --timeout 600)
+# A closing would end the copy of a node that becomes a holder again before it completes.
+phoenix_command_test(simulation/shards_closing_is_given_up phoenix_sim --scenario shards --seeds 3 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

@@ -207,6 +207,11 @@ bool closing_ledger::is_promise_void(const closing_standing& peer) const {
     return peer.broken == promised_.id || (!promised_.has(peer.process) && !is_new_to(peer, promised_));
 }
 
+void closing_ledger::break_promise() noexcept {
+    broken_ = std::exchange(promised_, {}).id;
+    announce();
+}
+
 closing_verdict closing_ledger::judge(const closing_standing& own, const closing_state& theirs) const {
     const closing_standing& peer = theirs.standing;
     const bool is_own_outdated = has_missed(own, theirs.completed) && !is_blind_to(own, theirs.completed);
@@ -245,8 +250,7 @@ closing_verdict closing_ledger::receive(const copy_contents& here, const closing
     }
     // If the closing has completed all the same, the peer is from the past, and this copy is now refused with it.
     if (is_promise_void(theirs.standing)) {
-        broken_ = std::exchange(promised_, {}).id;
-        announce();
+        break_promise();
     }
     // Of two closings that have not completed, only the later one still can. A holder promises only by its answer.
     if (theirs.promised.id > std::max({completed_.id, promised_.id, broken_}) &&

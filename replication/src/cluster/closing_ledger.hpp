@@ -122,6 +122,9 @@ public:
     /// Completes the promised closing. Returns false if that has another id, unless `id` was completed or superseded.
     [[nodiscard]] bool complete(const codec::closing_id& id);
 
+    /// Gives up the promise. Peers that have it, too, follow when they get the next report.
+    void break_promise() noexcept;
+
     // --- Links.
 
     /// Must be called when a link comes up. From then on, the directory may have votes and data that others rely on.

@@ -454,6 +454,11 @@ void closings::answer(const codec::vector_entry& opening) {
 
 void closings::give_up() noexcept {
     if (std::exchange(view_, 0) != 0) {
+        // Only the closer knows that the closing can no longer complete. A process that it would have ended waits for
+        // this outcome, and may be a holder again, without which no later closing can run.
+        if (offer_ && offer_->id == ledger_.promised().id && from_wire(offer_->id.closer) == delta_.self()) {
+            ledger_.break_promise();
+        }
         offer_.reset();
         retry_due_ = net::no_deadline;
         advance_due_ = {};
