@@ -145,7 +145,7 @@ public:
             // Only time passes.
         } else if (!chosen.is_wanted || !chosen.machine().is_up()) {
             switch_on(chosen);
-        } else if (chosen.is_running() && chosen->admin().is_banned()) {
+        } else if (chosen.is_running() && is_shut_out(chosen)) {
             empty_banned(chosen);
         } else if (event < 6) {
             restart(chosen, event < 2, event % 2 == 0);
@@ -362,6 +362,13 @@ private:
         }
     }
 
+    /// A node that is off the list may hear of a closing before it hears of its ban. A member must never be refused.
+    [[nodiscard]] bool is_shut_out(const member_machine& own) const {
+        return own->admin().is_banned() ||
+               (!judge_.members().contains(own.id) &&
+                own->admin().loading_obstacle().find("closing") != std::string::npos);
+    }
+
     void empty_banned(member_machine& own) {
         world_.kill(own.machine());
         world_.run_for(10ms);
@@ -443,7 +450,7 @@ private:
         const bool is_last_voter = std::ranges::none_of(cluster_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own->admin().is_banned()) {
+        if (is_shut_out(own)) {
             empty_banned(own);
         } else if (own->admin().is_fenced() || (own.process->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, or all other voters have left while it was leaving.
