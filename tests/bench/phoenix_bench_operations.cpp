@@ -90,8 +90,13 @@ public:
 
     /// With `is_placed`, the nodes also host a keyspace and agents.
     cluster(std::size_t size, bool is_placed, std::chrono::microseconds latency = 25us)
-        : members(size),
-          world(1, {.latency = latency, .jitter = 0us, .tail_rate = 0, .short_rate = 0, .late_rate = 0}) {
+        : members(size), world(1, {.latency = latency,
+                                   .jitter = 0us,
+                                   .tail_rate = 0,
+                                   .short_rate = 0,
+                                   .late_rate = 0,
+                                   .disk = {},
+                                   .faults = {}}) {
         for (std::size_t index = 0; index < size; ++index) {
             world.add_node([=, this](net::sim::node& machine) {
                 return is_placed ? serve_placed(machine, index) : serve(machine, index);
