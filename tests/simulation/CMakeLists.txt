@@ -18,7 +18,7 @@ set(rolling 1..20)
 set(fenced 1..40)
 set(clocks 1..20)
 set(former 871..873)
-set(buggy_member 1..100)
+set(buggy_member 1..160)
 set(all_features 1..20 --twice)
 set(restarts 1..30)
 set(verdict 1..20)
@@ -89,6 +89,8 @@ phoenix_command_test(simulation/shards_idle_after_backup phoenix_sim --scenario 
 phoenix_command_test(simulation/raft_founding_is_lost phoenix_sim --scenario raft --seeds 118 --timeout 600)
 # A closing would end the copy of a node that becomes a holder again before it completes.
 phoenix_command_test(simulation/shards_closing_is_given_up phoenix_sim --scenario shards --seeds 3 --timeout 600)
+# The news of a closing overtakes an operation.
+phoenix_command_test(simulation/causal_late_operation phoenix_sim --scenario causal --seeds 192 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

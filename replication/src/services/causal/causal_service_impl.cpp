@@ -392,6 +392,8 @@ net::task<> causal_service_impl::keep_stabilizing() {
         const crdt::version_vector candidate = delivered();
         // A barrier is not enough: the last operations of a member's former process may still be on their way.
         co_await shard_.closer().pass();
+        // All members have the candidate now. But only the closer is sure to have what they published before that.
+        co_await shard_.closer().pass();
         work();
         if (can_prove_stability()) {
             const auto busy = raise_flag(is_busy_);
