@@ -454,6 +454,8 @@ struct link_status {
     std::string address;
     /// True if this node dialled the peer, false if the peer dialled this node.
     bool dialled = false;
+    /// The member that carries this link, because the two nodes cannot reach each other; 0 for a direct link.
+    node_id relay = 0;
     net::nanoseconds round_trip{0};
     /// Byte counters. They are not reset if a new connection to the same process replaces the previous one.
     std::uint64_t received_bytes = 0;
