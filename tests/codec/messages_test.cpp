@@ -202,13 +202,12 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
         named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 139);
-    BOOST_TEST(static_cast<int>(frame_kind::raft_relay) == 140);
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 9);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 10);
     BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 128);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 31);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 130);
-    BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 29);
+    BOOST_TEST(static_cast<int>(frame_kind::clock_probe) == 29);
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 132);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 134);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 144);
@@ -218,7 +217,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 35);
-    BOOST_TEST(named == 55);
+    BOOST_TEST(named == 54);
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_optional_kinds_are_free) {

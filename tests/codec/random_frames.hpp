@@ -213,12 +213,9 @@ inline void mend(members& message, random_frames& /*from*/) {
     mend(message.formats);
 }
 
-inline void mend(clock_readings& message, random_frames& /*from*/) {
-    sort_by(message.rows, &clock_reading::node);
-    for (clock_reading& row : message.rows) {
-        row.time_us %= clock_reading::time_us_max;
-        row.restored_us %= clock_reading::time_us_max;
-    }
+inline void mend(clock_probe& message, random_frames& /*from*/) {
+    message.time_us %= clock_probe::time_us_max;
+    message.restored_us %= clock_probe::time_us_max;
 }
 
 inline void mend(raft_member_list& message, random_frames& /*from*/) {

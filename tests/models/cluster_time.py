@@ -15,7 +15,7 @@ fails with that rule switched off. A passing run is not a proof.
 
 Simplifications: readings are exact and fresh, steady clocks do not drift, all nodes know the members, and a dispute
 lasts until every node has had a turn. A borrowed time is not saved, and the standing `founded` is left out.
-Memory never runs short (clock_poll::is_urgent). The liar relays nothing, and there is none in a cluster of two.
+Memory never runs short (clock_poll::is_urgent). There is no liar in a cluster of two.
 """
 import itertools, random, sys
 from types import SimpleNamespace as Record
@@ -32,7 +32,7 @@ RULES = dict(
     floor=('a node never starts before the time on its disk', 2, 'outage, set 0 -3600'),
     witness=('a running node outweighs the clocks of starting nodes', 3, 'stop 0, stop 1, set 0 3600, set 1 3600'),
     borrowed=('a time taken from one peer is no second vote for that time', 3,
-        'lie 3600, cut 1 2, stop 1, start 1, judge 1'),
+        'lie 3600, cut 0 2, cut 1 2, stop 1, start 1, judge 1'),
     overrule=('a majority of disks outweighs one running node that is ahead', 3, 'lie 3600, stop 1, stop 2'),
     second_thought=('the disk of a node that has taken its time from one peer still counts', 3,
         'lie 3600, stop 1, stop 2, start 1, judge 1'),
@@ -110,12 +110,11 @@ class World:
         return max(node.wall + node.offset, node.floor)
 
     def reach(self, index):
-        reached = [index]
-        for at in reached:
-            if at == index or not self.nodes[at].lie:
-                reached += [i for i, node in enumerate(self.nodes)
-                            if node.up and i not in reached and frozenset((at, i)) not in self.cuts]
-        return [self.nodes[i] for i in reached]
+        """Returns the node, and then its peers: those with a direct link or a common neighbour."""
+        def around(at):
+            return {i for i, node in enumerate(self.nodes) if node.up and frozenset((at, i)) not in self.cuts}
+        peers = set().union(*map(around, around(index))) - {index}
+        return [self.nodes[i] for i in [index, *sorted(peers)]]
 
     def restored(self, index):
         highest = BORROWED if 'second_thought' in self.rules else PROVISIONAL

@@ -127,13 +127,10 @@ void check(const members& message, const limits& /*bounds*/) {
     check_formats(message.formats);
 }
 
-void check(const clock_readings& message, const limits& /*bounds*/) {
-    require_ascending_nodes("clock_readings.rows", message.rows);
-    for (const clock_reading& each : message.rows) {
-        if (const std::uint64_t time = std::max(each.time_us, each.restored_us);
-            time > clock_reading::time_us_max) {
-            refuse("clock_readings.rows", "a time of at most 2^60 microseconds", time);
-        }
+void check(const clock_probe& message, const limits& /*bounds*/) {
+    if (const std::uint64_t time = std::max(message.time_us, message.restored_us);
+        time > clock_probe::time_us_max) {
+        refuse("clock_probe", "a time of at most 2^60 microseconds", time);
     }
 }
 
@@ -252,12 +249,6 @@ void check(const raft_steps& message, const limits& /*bounds*/) {
     }
     if (std::reduce(left.begin(), left.end(), std::size_t{0}, std::bit_or()) != 0) [[unlikely]] {
         refuse("raft_steps", "one message for each step, in the list for its kind", "other numbers");
-    }
-}
-
-void check(const raft_relay& message, const limits& /*bounds*/) {
-    if (message.from == message.to) {
-        refuse("raft_relay.to_node", "another node than the sender", message.to);
     }
 }
 

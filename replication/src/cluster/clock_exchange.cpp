@@ -19,7 +19,7 @@ using codec::clock_standing;
 
 constexpr net::nanoseconds clock_probe_interval = std::chrono::seconds(5);
 constexpr net::nanoseconds clock_verdict_interval = std::chrono::seconds(1);
-/// Changes are collected for this long before they are judged or relayed.
+/// Changes are collected for this long before they are judged.
 constexpr net::nanoseconds clock_change_delay = std::chrono::milliseconds(20);
 constexpr net::nanoseconds clock_reading_lifetime = std::chrono::seconds(12);
 constexpr net::nanoseconds clock_dispute_time = std::chrono::seconds(15);
@@ -38,20 +38,6 @@ constexpr std::chrono::microseconds start_error_min = std::chrono::seconds(30);
 
 [[nodiscard]] std::chrono::microseconds whole_microseconds(net::nanoseconds time) noexcept {
     return std::chrono::floor<std::chrono::microseconds>(time);
-}
-
-[[nodiscard]] codec::clock_reading to_reading(node_id node, const clock_vote& vote,
-                                              std::uint64_t now_us) noexcept {
-    const auto absolute = [now_us](std::chrono::microseconds ahead) {
-        return static_cast<std::uint64_t>(std::clamp<std::int64_t>(
-            static_cast<std::int64_t>(now_us) + ahead.count(), 1, codec::clock_reading::time_us_max));
-    };
-    return {node,
-            absolute(vote.ahead),
-            vote.restored ? absolute(*vote.restored) : 0,
-            static_cast<std::uint32_t>(vote.error.count()),
-            static_cast<std::uint16_t>(vote.hops),
-            vote.standing};
 }
 
 } // namespace
@@ -100,18 +86,17 @@ void clock_exchange::watch_wall_clock(net::monotonic_time now) {
     if (jump > microseconds(0)) {
         // If the machine was suspended, the readings are older than they seem.
         for (auto& [id, link] : links_) {
-            link.readings.clear();
+            link.answer.reset();
             link.probe = 0;
         }
     }
-    announce(now, cluster_->members().self());
+    announce(now);
     judge_due_ = now;
 }
 
 clock_vote clock_exchange::own_vote(net::monotonic_time now) const {
     clock_vote vote = standing_ == clock_standing::borrowed ? dissent_ : clock_vote();
     vote.standing = standing_;
-    vote.hops = 0;
     if (is_provisional()) {
         const microseconds own = lead_of(around_.wall_us(), at(now)) + offset_;
         vote.ahead = floor_ ? std::max(own, lead_of(floor_->at(now), at(now))) : own;
@@ -135,46 +120,20 @@ std::optional<std::uint64_t> clock_exchange::corrected_start(net::monotonic_time
 // --- Verdicts.
 
 clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) const {
-    std::vector<node_id> first_hand{cluster_->members().self()};
-    for (const auto& [id, link] : links_) {
-        first_hand.push_back(link.peer.node);
-    }
-    std::ranges::sort(first_hand);
     const member_list& members = cluster_->members();
     vote_map votes;
     for (const auto& [id, link] : links_) {
-        if (now - link.read_at > clock_reading_lifetime) {
+        const bool may_vote = members.configured().empty() || members.is_listed(link.peer.node);
+        if (!may_vote || !link.answer || now - link.read_at > clock_reading_lifetime) {
             continue;
         }
         const microseconds age = whole_microseconds(now - link.read_at);
-        auto linked = first_hand.begin();
-        for (const codec::clock_reading& each : link.readings) {
-            const bool is_direct = each.node == link.peer.node;
-            // The readings are ascending, too.
-            linked = std::find_if(linked, first_hand.end(), [&](node_id node) { return node >= each.node; });
-            // A node that can be asked directly is not judged by hearsay, or one peer could cast the votes of all
-            // others.
-            if (!is_direct && linked != first_hand.end() && *linked == each.node) {
-                continue;
-            }
-            clock_vote vote{lead_of(each.time_us, at(now)) + age, each.standing};
-            vote.error = microseconds(each.error_us) + link.error;
-            vote.hops = is_direct ? 1 : std::max<std::size_t>(each.hops, 1) + 1;
-            if (each.restored_us != 0 && each.standing != clock_standing::agreed) {
-                vote.restored = lead_of(each.restored_us, at(now)) + age;
-            }
-            // The reading of a departed node circulates until its path is longer than any path without a cycle.
-            const bool is_relayed_member = !is_direct && members.is_listed(node_id(each.node)) &&
-                                           members.rows().contains(node_id(each.node)) &&
-                                           vote.hops < members.rows().size();
-            if ((is_direct || is_relayed_member) && vote.error <= clock_tolerance) {
-                clock_vote& best = votes.try_emplace(each.node, vote).first->second;
-                best = vote.hops <= best.hops ? vote : best;
-            }
+        clock_vote vote{lead_of(link.answer->time_us, at(now)) + age, link.answer->standing};
+        vote.error = link.error;
+        if (link.answer->restored_us != 0 && vote.standing != clock_standing::agreed) {
+            vote.restored = lead_of(link.answer->restored_us, at(now)) + age;
         }
-    }
-    if (!members.configured().empty()) {
-        std::erase_if(votes, [&](const auto& each) { return !members.is_listed(node_id(each.first)); });
+        votes.insert_or_assign(link.peer.node, vote);
     }
     return votes;
 }
@@ -216,18 +175,7 @@ void clock_exchange::judge(net::monotonic_time now) {
     update_quorum();
     watch_wall_clock(now);
     judge_due_ = net::later(now, clock_verdict_interval);
-    const vote_map votes = collect_votes(now);
-    voters_.clear();
-    for (const auto& [node, vote] : votes) {
-        voters_.push_back(node_id(node));
-        const auto [known, is_new] = announced_.try_emplace(node, vote.standing);
-        const bool has_changed = std::exchange(known->second, vote.standing) != vote.standing || is_new;
-        // With many links, news of other nodes waits for the regular probes.
-        if (has_changed && !are_many_links(links_.size())) {
-            announce(net::later(now, clock_change_delay), node_id(node));
-        }
-    }
-    const clock_poll poll = make_poll(now, votes);
+    const clock_poll poll = make_poll(now, collect_votes(now));
     apply(now, poll, judge_clocks(poll));
     was_open_ = cluster_->has_opened();
     // The record is the next process's floor and offset. So it is renewed as it ages, and when the wall clock is set.
@@ -268,7 +216,7 @@ void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, cons
             warn_of_adoption(verdict.ahead - poll.own.ahead);
         }
         standing_ = verdict.standing;
-        announce(now, cluster_->members().self());
+        announce(now);
     }
 }
 
@@ -285,7 +233,7 @@ void clock_exchange::step(net::monotonic_time now, microseconds amount) {
         gain_ = {};
         may_lag_ = false;
         warn_of_adoption(amount);
-        announce(now, cluster_->members().self());
+        announce(now);
     } else if (was_open_) {
         late_steps_ += amount;
     }
@@ -349,7 +297,7 @@ void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_po
 // --- Links.
 
 std::span<const codec::frame_kind> clock_exchange::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::clock_readings};
+    static constexpr std::array all{codec::frame_kind::clock_probe};
     return all;
 }
 
@@ -372,7 +320,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
         return;
     }
     link_state& from = found->second;
-    auto message = codec::decode<codec::clock_readings>(frame.payload(), frames_);
+    const auto message = codec::decode<codec::clock_probe>(frame.payload(), frames_);
     watch_wall_clock(now);
     ready_.insert(link);
     if (message.asks != 0) {
@@ -391,7 +339,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
         from.due = now;
         return;
     }
-    from.readings = std::move(message.rows);
+    from.answer = message;
     from.read_at = now - error;
     from.error = error;
     const bool can_wait = are_many_links(links_.size()) && agrees(now, from);
@@ -408,61 +356,30 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
 }
 
 bool clock_exchange::agrees(net::monotonic_time now, const link_state& link) const noexcept {
-    return std::ranges::any_of(link.readings, [&](const codec::clock_reading& each) {
-        return each.node == link.peer.node &&
-               std::chrono::abs(lead_of(each.time_us, at(now))) <= clock_tolerance;
-    });
+    return link.answer && std::chrono::abs(lead_of(link.answer->time_us, at(now))) <= clock_tolerance;
 }
 
-bool clock_exchange::may_need_relay(const link_state& link) const noexcept {
-    return !are_many_links(links_.size()) ||
-           std::ranges::any_of(voters_, [&](node_id node) { return needs_reading(link, node); });
-}
-
-bool clock_exchange::needs_reading(const link_state& link, node_id node) const noexcept {
-    return node == cluster_->members().self() ||
-           (node != link.peer.node && !cluster_->are_linked(link.peer, node));
-}
-
-void clock_exchange::announce(net::monotonic_time due, node_id node) noexcept {
+void clock_exchange::announce(net::monotonic_time now) noexcept {
     for (auto& [id, link] : links_) {
-        if (needs_reading(link, node)) {
-            link.due = std::min(link.due, due);
-            send_due_ = std::min(send_due_, due);
-        }
+        link.due = std::min(link.due, now);
+        send_due_ = std::min(send_due_, now);
     }
 }
 
-std::vector<codec::clock_reading>
-clock_exchange::readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const {
-    clock_vote own = own_vote(now);
-    own.ahead = is_provisional() ? own.ahead : microseconds(0);
-    std::vector readings{to_reading(cluster_->members().self(), own, at(now))};
-    const std::size_t rows_max = codec::clock_readings::rows_max(frames_.frame_bytes_max);
-    for (const auto& [node, vote] : votes) {
-        const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
-        // A reading is not sent back towards its source, where it would circulate after the node has gone.
-        const bool is_peer_closer =
-            theirs != link.readings.end() && theirs->node == node && theirs->hops < vote.hops;
-        if (needs_reading(link, node_id(node)) && !is_peer_closer && readings.size() < rows_max) {
-            readings.push_back(to_reading(node_id(node), vote, at(now)));
-        }
-    }
-    std::ranges::sort(readings, {}, &codec::clock_reading::node);
-    return readings;
+codec::clock_probe clock_exchange::own_reading(net::monotonic_time now) const {
+    const auto absolute = [now_us = static_cast<std::int64_t>(at(now))](microseconds ahead) {
+        return static_cast<std::uint64_t>(
+            std::clamp<std::int64_t>(now_us + ahead.count(), 1, codec::clock_probe::time_us_max));
+    };
+    const clock_vote own = own_vote(now);
+    return {.time_us = absolute(is_provisional() ? own.ahead : microseconds(0)),
+            .restored_us = own.restored ? absolute(*own.restored) : 0,
+            .standing = own.standing};
 }
 
-void clock_exchange::serve(net::monotonic_time now, link_id id, link_state& link,
-                           std::optional<vote_map>& votes, protocol_output& out) {
-    codec::clock_readings message{.answers = std::exchange(link.peer_probe, 0)};
-    if (message.answers != 0 && !may_need_relay(link)) {
-        message.rows = readings_for(now, link, {});
-    } else if (message.answers != 0) {
-        if (!votes) {
-            votes = collect_votes(now);
-        }
-        message.rows = readings_for(now, link, *votes);
-    }
+void clock_exchange::serve(net::monotonic_time now, link_id id, link_state& link, protocol_output& out) {
+    codec::clock_probe message = link.peer_probe != 0 ? own_reading(now) : codec::clock_probe();
+    message.answers = std::exchange(link.peer_probe, 0);
     if (link.next_probe() <= now) {
         message.asks = link.probe = ++probes_;
         link.asked_at = now;
@@ -479,18 +396,17 @@ net::monotonic_time clock_exchange::link_state::next_probe() const noexcept {
 }
 
 void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
-    std::optional<vote_map> votes;
     net::monotonic_time next = send_due_;
     if (send_due_ <= now) {
         next = net::no_deadline;
         for (auto& [id, link] : links_) {
-            serve(now, id, link, votes, out);
+            serve(now, id, link, out);
             next = std::min(next, link.next_probe());
         }
     }
     for (const link_id id : ready_) {
         link_state& link = links_.at(id);
-        serve(now, id, link, votes, out);
+        serve(now, id, link, out);
         next = std::min(next, link.next_probe());
     }
     ready_.clear();

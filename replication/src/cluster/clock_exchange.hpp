@@ -6,8 +6,8 @@
 //   clocks.at(now);                                   // microseconds since 1970
 //
 // A node asks each peer for its time. Half of the round trip bounds the error of the answer (F. Cristian, Probabilistic
-// Clock Synchronization, 1989). An answer also has the readings of the nodes to which the asker has no link, and
-// replaces the previous answer entirely. clock_rules.hpp turns the readings into a verdict. Not thread-safe.
+// Clock Synchronization, 1989). Only linked peers have a vote. clock_rules.hpp turns the votes into a verdict.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/generated/clock.hpp>
@@ -123,7 +123,7 @@ private:
         /// The time of the next probe. Asking makes the peer ask in turn, so it also announces changes.
         net::monotonic_time due = {};
         /// The peer's last answer, which was sent within `error` of `read_at`.
-        std::vector<codec::clock_reading> readings = {};
+        std::optional<codec::clock_probe> answer = {};
         net::monotonic_time read_at = {};
         microseconds error{0};
 
@@ -136,7 +136,6 @@ private:
 
     void watch_wall_clock(net::monotonic_time now);
     [[nodiscard]] clock_vote own_vote(net::monotonic_time now) const;
-    /// Returns the reading with the shortest path for each other member.
     [[nodiscard]] vote_map collect_votes(net::monotonic_time now) const;
     [[nodiscard]] clock_poll make_poll(net::monotonic_time now, const vote_map& votes) const;
     void update_quorum();
@@ -145,19 +144,13 @@ private:
     void update_trust(net::monotonic_time now, const clock_poll& poll);
     void warn_of_adoption(microseconds amount);
     void warn_if_provisional(net::monotonic_time now, const clock_poll& poll);
-    /// True if the peer depends on this node for the reading of `node`.
-    [[nodiscard]] bool needs_reading(const link_state& link, node_id node) const noexcept;
-    /// Schedules an exchange with each peer that needs the reading of `node`.
-    void announce(net::monotonic_time due, node_id node) noexcept;
-    [[nodiscard]] std::vector<codec::clock_reading>
-    readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const;
-    /// False if the peer needs no reading but that of this node.
-    [[nodiscard]] bool may_need_relay(const link_state& link) const noexcept;
+    /// Schedules an exchange with each peer.
+    void announce(net::monotonic_time now) noexcept;
+    [[nodiscard]] codec::clock_probe own_reading(net::monotonic_time now) const;
     /// True if the peer's last answer says that it has about the same time as this node.
     [[nodiscard]] bool agrees(net::monotonic_time now, const link_state& link) const noexcept;
-    /// Sends the link's answer and probe, if they are due. Fills `votes` if it needs them.
-    void serve(net::monotonic_time now, link_id id, link_state& link, std::optional<vote_map>& votes,
-               protocol_output& out);
+    /// Sends the link's answer and probe, if they are due.
+    void serve(net::monotonic_time now, link_id id, link_state& link, protocol_output& out);
     void send_due_frames(net::monotonic_time now, protocol_output& out);
 
     const membership* cluster_ = nullptr;
@@ -203,10 +196,6 @@ private:
     std::set<link_id> ready_;
     /// The number of links without `has_answered`.
     std::size_t unanswered_ = 0;
-    /// The other nodes that had a vote in the last verdict.
-    std::vector<node_id> voters_;
-    /// The standing of each member when its reading was last announced to the peers.
-    std::map<std::uint64_t, codec::clock_standing> announced_;
     std::uint64_t probes_ = 0;
     net::monotonic_time judge_due_ = {};
     /// No link outside `ready_` needs a frame before this time.

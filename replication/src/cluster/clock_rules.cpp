@@ -163,12 +163,11 @@ private:
 
 [[nodiscard]] clock_verdict outvoted_verdict(const clock_poll& poll, clock_lead time) {
     using enum clock_standing;
-    const auto linked = std::ranges::count_if(poll.others, [time](const clock_vote& each) {
-        return each.hops == 1 && each.standing == agreed && clocks_agree(each.ahead, time);
+    const auto sources = std::ranges::count_if(poll.others, [time](const clock_vote& each) {
+        return each.standing == agreed && clocks_agree(each.ahead, time);
     });
-    // A step can expire keys for good, so it is made at once only on two independent sources. Relayed readings do not
-    // count, since one peer could have made up all of them.
-    const bool is_seconded = linked + (clocks_agree(poll.own.ahead, time) ? 1 : 0) > 1;
+    // A step can expire keys for good, so it is made at once only on two independent sources.
+    const bool is_seconded = sources + (clocks_agree(poll.own.ahead, time) ? 1 : 0) > 1;
     // A majority that is behind may have been suspended, and is then about to catch up.
     const bool may_catch_up = time < clock_lead(0) && poll.own.standing == agreed;
     return {time, poll.own.standing,

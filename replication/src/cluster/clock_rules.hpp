@@ -20,19 +20,19 @@ namespace phoenix::replication {
 /// Two clocks agree if they differ by at most this much.
 inline constexpr std::chrono::microseconds clock_tolerance = std::chrono::seconds(2);
 
-/// The clock of one node. The fields correspond to those of codec::clock_reading.
+/// The clock of one node. See codec::clock_probe.
 struct clock_vote {
     std::chrono::microseconds ahead{0};
     codec::clock_standing standing = codec::clock_standing::provisional;
     std::optional<std::chrono::microseconds> restored = {};
+    /// The maximum error of both times.
     std::chrono::microseconds error{0};
-    /// 1 for a linked peer.
-    std::size_t hops = 1;
 };
 
 struct clock_poll {
     /// Here, `ahead` is the node's own clock while its time is provisional or borrowed, and 0 otherwise.
     clock_vote own = {};
+    /// One vote for each linked member that has answered lately.
     std::vector<clock_vote> others = {};
     /// The number of members, including this node; more than others.size().
     std::size_t members = 1;

@@ -107,15 +107,11 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
 }
 
 void list_exchange::update_dialling() {
-    std::erase_if(moves_, [this](const auto& each) { return !is_applicable(current_, each.second); });
     std::set<std::string> wanted;
     for (const codec::list_row& each : current_.rows) {
         if (each.node != self_ && !each.address.empty()) {
             wanted.insert(each.address);
         }
-    }
-    for (const auto& [node, row] : moves_) {
-        wanted.insert(row.address);
     }
     std::erase_if(dialled_, [&](const std::string& each) {
         const bool is_obsolete = !wanted.contains(each);
@@ -354,7 +350,7 @@ std::optional<codec::list_row> list_exchange::own_request() const {
 }
 
 void list_exchange::request(const codec::list_row& wanted) {
-    outgoing_.insert_or_assign(node_id(wanted.node), outgoing_request{wanted, std::nullopt});
+    outgoing_.insert_or_assign(node_id(wanted.node), wanted);
     collect(wanted);
     request_tick();
 }
@@ -363,24 +359,15 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
     const codec::list_row& wanted = message.row;
     check_row(wanted);
     if (const node_id sender = links_.at(link).node;
-        wanted.is_member() && (wanted.left_in != 0 || (!message.is_relayed && wanted.node != sender))) {
+        wanted.is_member() && (wanted.left_in != 0 || wanted.node != sender)) {
         throw_error(
             errc::protocol_violation,
             fmt::format("expected node {} to request a removal or its own membership, found {}{}", sender,
                         wanted.left_in != 0 ? "a member that has left, node " : "the membership of node ",
                         wanted.node));
     }
-    if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
-        return;
-    }
-    // A request is relayed only once, so that it cannot circulate.
-    if (!message.is_relayed && outgoing_.size() < list_members_max) {
-        outgoing_.try_emplace(node_id(wanted.node), outgoing_request{wanted, link});
-    }
-    collect(wanted);
-    if (wanted.node != self_ && !wanted.address.empty() && has_member(current_, node_id(wanted.node)) &&
-        is_applicable(current_, wanted) && std::exchange(moves_[node_id(wanted.node)], wanted) != wanted) {
-        update_dialling();
+    if (current_.number != 0 && message.cluster_id == current_.cluster_id) {
+        collect(wanted);
     }
 }
 
@@ -397,29 +384,12 @@ list_exchange::requests list_exchange::take_requests() noexcept {
 }
 
 void list_exchange::send_requests(protocol_output& out) {
-    if (outgoing_.empty()) {
-        return;
-    }
-    std::vector<link_id> usable;
-    for (const auto& [id, link] : links_) {
-        if (link.theirs) {
-            usable.push_back(id);
-        }
-    }
-    const auto later = std::ranges::upper_bound(usable, last_asked_);
-    const auto asked = later != usable.end() ? later : usable.begin();
-    for (const auto& [node, each] : std::exchange(outgoing_, {})) {
-        const codec::frame frame =
-            codec::encode(codec::list_request{current_.cluster_id, each.row, each.from.has_value()});
-        if (each.from) {
-            for (const link_id id : usable) {
-                if (id != *each.from) {
-                    out.send(id, frame);
-                }
+    for (const auto& [node, row] : std::exchange(outgoing_, {})) {
+        const codec::frame frame = codec::encode(codec::list_request{current_.cluster_id, row});
+        for (const auto& [id, link] : links_) {
+            if (link.theirs) {
+                out.send(id, frame);
             }
-        } else if (asked != usable.end()) {
-            last_asked_ = *asked;
-            out.send(*asked, frame);
         }
     }
 }

@@ -14,9 +14,8 @@
 // first one that it gets, and closes the links that name another. It names its own list before it passes on any data of
 // that cluster, so nothing crosses it.
 //
-// If a node's row is missing or outdated, the node keeps requesting a new one. Each attempt goes to a different peer,
-// which relays it to all of its own peers. The nodes that receive a request dial its address at once, since the voters
-// may be unable to agree on anything without that link. Not thread-safe.
+// If a node's row is missing or outdated, the node keeps requesting a new one. Each attempt goes to all peers, since a
+// newcomer does not know the leader. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
@@ -132,12 +131,6 @@ private:
         bool is_open = false;
     };
 
-    struct outgoing_request {
-        codec::list_row row;
-        /// The link on which the request has arrived, if this node relays it.
-        std::optional<link_id> from;
-    };
-
     [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
 
     [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
@@ -199,15 +192,10 @@ private:
     std::map<link_id, link_state> links_;
 
     requests collected_;
-    /// At most one request for each node.
-    std::map<node_id, outgoing_request> outgoing_;
-    /// The link that carried the last attempt.
-    link_id last_asked_{};
+    requests outgoing_;
     net::monotonic_time retry_due_ = net::no_deadline;
     /// The value of holder_record::claim() at the last tick.
     std::uint64_t claim_seen_ = 0;
-    /// Requests of members for addresses that are not in the list yet.
-    requests moves_;
     /// The addresses that the node dials only because of this exchange.
     std::set<std::string> dialled_;
 

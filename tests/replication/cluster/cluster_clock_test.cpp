@@ -42,7 +42,7 @@ struct machine {
     /// The error in the speed of the steady clock, in millionths.
     int drift = 0;
     /// Changes each frame that the machine sends.
-    std::function<void(codec::clock_readings&)> alter;
+    std::function<void(codec::clock_probe&)> alter;
     std::size_t dialled = 0;
     tracked_vector joined;
     ack_options options;
@@ -60,7 +60,8 @@ struct machine {
     shard_clock follower{objects, acks, clocks};
 };
 
-/// Machines with the ids 1 to `size`. Two are linked if their ids differ by at most `reach`.
+/// Machines with the ids 1 to `size`. Two are linked if their ids differ by at most `reach`. Relays give a chain
+/// the reach 2.
 struct clock_lab {
     clock_lab(std::size_t size, std::size_t reach) {
         types.add<visits>("visits");
@@ -81,7 +82,7 @@ struct clock_lab {
     void serve(machine& from) {
         from.clocks.tick(from.now, from.out);
         for (const protocol_output::outgoing& each : from.out.frames) {
-            auto message = codec::decode<codec::clock_readings>(each.frame.payload(), {});
+            auto message = codec::decode<codec::clock_probe>(each.frame.payload(), {});
             if (from.alter) {
                 from.alter(message);
             }
@@ -137,9 +138,9 @@ struct clock_lab {
     std::uint64_t true_us = first_us;
 };
 
-void shift_rows(codec::clock_readings& message, std::chrono::microseconds amount) {
-    for (codec::clock_reading& each : message.rows) {
-        each.time_us += static_cast<std::uint64_t>(amount.count());
+void shift_answer(codec::clock_probe& message, std::chrono::microseconds amount) {
+    if (message.answers != 0) {
+        message.time_us += static_cast<std::uint64_t>(amount.count());
     }
 }
 
@@ -167,22 +168,29 @@ BOOST_AUTO_TEST_CASE(nodes_that_all_disagree_take_the_median_or_the_slower_of_tw
 }
 
 BOOST_AUTO_TEST_CASE(wrong_clocks_at_one_end_of_a_chain_are_outvoted) {
-    clock_lab here(7, 1);
+    clock_lab here(7, 2);
     here[1].wall_us = here[2].wall_us = here[3].wall_us = first_us + hour_us;
     here.pass(3s);
     BOOST_TEST(here.is_confirmed());
     BOOST_TEST(here.error_ms() < 200U);
 }
 
-BOOST_AUTO_TEST_CASE(drifting_clocks_follow_their_median) {
-    for (const std::size_t reach : {1U, 4U}) {
-        clock_lab here(5, reach);
-        here[1].drift = here[2].drift = 5000;
-        here[4].drift = here[5].drift = -5000;
-        // Left alone, four of the clocks would be wrong by 3 s.
-        here.pass(10min);
-        BOOST_TEST(here.error_ms() < 300U);
+BOOST_AUTO_TEST_CASE(the_time_of_a_chain_is_confirmed_only_if_some_node_is_linked_to_a_majority) {
+    for (const std::size_t size : {8U, 9U, 10U}) {
+        clock_lab here(size, 2);
+        here.pass(3s);
+        BOOST_TEST(here.is_confirmed() == (size < 10));
+        BOOST_TEST(here.error_ms() < 200U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(drifting_clocks_follow_their_median) {
+    clock_lab here(5, 4);
+    here[1].drift = here[2].drift = 5000;
+    here[4].drift = here[5].drift = -5000;
+    // Left alone, four of the clocks would be wrong by 3 s.
+    here.pass(10min);
+    BOOST_TEST(here.error_ms() < 300U);
 }
 
 BOOST_AUTO_TEST_CASE(suspended_machines_catch_up_even_if_they_are_the_majority) {
@@ -226,8 +234,8 @@ BOOST_AUTO_TEST_CASE(a_peer_that_keeps_reporting_wrong_times_moves_no_clock) {
     for (const std::chrono::seconds wrong : {-3600s, -4s, 4s, 3600s}) {
         clock_lab here(3, 2);
         here.pass(2s);
-        here[1].alter = [wrong](codec::clock_readings& message) {
-            shift_rows(message, wrong);
+        here[1].alter = [wrong](codec::clock_probe& message) {
+            shift_answer(message, wrong);
         };
         here.pass(1min);
         BOOST_TEST(here.error_ms() < 50U);
@@ -237,16 +245,16 @@ BOOST_AUTO_TEST_CASE(a_peer_that_keeps_reporting_wrong_times_moves_no_clock) {
 
 BOOST_AUTO_TEST_CASE(one_frame_moves_no_clock_even_if_its_sender_is_the_only_peer) {
     for (const std::chrono::hours wrong : {-1h, 1h}) {
-        clock_lab here(3, 1);
+        clock_lab here(2, 1);
         here.pass(2s);
-        // Node 2 answers once with wrong times for a majority, and then never again.
-        here[2].alter = [wrong, has_lied = false](codec::clock_readings& message) mutable {
-            shift_rows(message, wrong);
+        // Node 2 answers once with a wrong time, and then never again. Only the slower of two clocks causes a dispute.
+        here[2].alter = [wrong, has_lied = false](codec::clock_probe& message) mutable {
+            shift_answer(message, wrong);
             message.answers = has_lied ? 0 : message.answers;
             has_lied = has_lied || message.answers != 0;
         };
         here.pass(10s);
-        BOOST_TEST(!here.is_confirmed());
+        BOOST_TEST(here.is_confirmed() == (wrong > 0h));
         here.pass(30s);
         BOOST_TEST(here.is_confirmed());
         BOOST_TEST(here.error_ms() < 50U);

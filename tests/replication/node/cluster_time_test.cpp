@@ -8,6 +8,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdlib>
 #include <initializer_list>
@@ -283,6 +284,31 @@ BOOST_AUTO_TEST_CASE(a_node_that_took_itself_for_the_whole_cluster_is_outvoted) 
     BOOST_TEST(!here[3]->admin().is_time_provisional());
     here.rejoin_third();
     here.expect_session();
+}
+
+BOOST_AUTO_TEST_CASE(a_line_converges_even_if_no_node_is_linked_to_a_majority) {
+    for (const std::size_t size : {8U, 10U}) {
+        test_cluster here;
+        add_timed_types(here.add().types);
+        for (std::size_t id = 2; id <= size; ++id) {
+            add_timed_types(here.add_dialling({id - 1}).types);
+            for (std::size_t distant = 1; distant + 1 < id; ++distant) {
+                here.cut_link(distant, id);
+            }
+        }
+        here.await_in_steps(1s, [&] {
+            return std::ranges::none_of(here.nodes(),
+                                        [](const test_node& each) { return each->is_loading(); });
+        });
+        here.world.run_for(5s);
+        fill(here[1], "first", 1h);
+        fill(here[size], "last", 1h);
+        here.world.run_for(5s);
+        for (const test_node& each : here.nodes()) {
+            BOOST_TEST((sees(each, "first") && sees(each, "last")));
+            BOOST_TEST((size > 8 || !each->admin().is_time_provisional()));
+        }
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

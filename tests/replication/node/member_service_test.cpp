@@ -422,19 +422,21 @@ BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
 
 BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
     lab here;
-    here.bootstrap({memory, memory});
-    test_node& leaving = here[3];
-    here.world.cut(here.machine(1), leaving.machine());
-    equip(leaving, disk);
-    leaving.options.peers = {here[2].address()};
-    here.restart(leaving);
-    here.world.run_for(2s);
+    here.bootstrap({memory});
+    // The newcomer is cut off before its link to the leader opens, so it has no vote yet.
+    const test_node& leaving = here.add_host(disk, &here[1]);
+    here.await([&] { return listed_by(here[1]).size() == 3; });
+    here.partition({3});
+    here.world.run_for(30s);
     BOOST_TEST_REQUIRE(list_of(here[1]).status().members.back().can_vote);
+    BOOST_TEST_REQUIRE(list_of(here[1]).status().voters == ids{1});
 
     here.world.stall_disk(here.machine(1), 8s);
-    BOOST_TEST(is_outcome(here.await(leaving, list_of(leaving).leave(100ms)), unknown, "have not agreed"));
-    here.world.heal(here.machine(1), leaving.machine());
-    BOOST_TEST(here.await(leaving, list_of(leaving).leave(20s)).is_ok());
+    const auto removal = here.spawn(
+        here[1], here[1]->admin().remove_member(3, departure::with_loss, 20s, removal_mode::forced));
+    here.world.run_for(100ms);
+    here.heal();
+    BOOST_TEST(here.await(removal).is_ok());
     here.world.kill(leaving.machine());
     here.world.run_for(3s);
     BOOST_TEST(list_of(here[1]).status().voters == ids{1});

@@ -131,33 +131,6 @@ void group_driver::look_for_leader(net::monotonic_time now) {
     }
 }
 
-void group_driver::look_for_routes(net::monotonic_time now) {
-    service_context& context = group_.context();
-    const leadership* const leading = group_.core().leading();
-    const member_id leader = group_.core().leader();
-    const bool is_needed = leading != nullptr ? !leading->is_quiet()
-                           : leader           ? !context.links.reaches(leader)
-                                              : leader_search_due_ != net::no_deadline;
-    if (!is_needed) {
-        route_search_due_ = net::no_deadline;
-        return;
-    }
-    const net::monotonic_time next = net::later(now, context.options.group.heartbeat_interval());
-    if (now < route_search_due_) {
-        route_search_due_ = std::min(route_search_due_, next);
-        return;
-    }
-    route_search_due_ = next;
-    const configuration& members = group_.core().log().members();
-    for (const member& each : members.all()) {
-        // A voter that is heard may still be unable to hear this member.
-        const bool is_missed = leading != nullptr ? !group_.hears(each.id) : members.is_voter(each.id);
-        if (is_missed && each.id.node != context.self.node) {
-            context.routes.search(now, each.id.node, members);
-        }
-    }
-}
-
 bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
     const service_context& context = group_.context();
     const consensus& core = group_.core();
@@ -246,7 +219,6 @@ net::monotonic_time group_driver::run() {
     store_.save_if_due();
     receiver_.drop_if_obsolete();
     look_for_leader(now);
-    look_for_routes(now);
     if (now >= record_due_) {
         record_commit();
     } else if (log_ != nullptr && log.applied() > recorded_commit_) {
@@ -254,9 +226,7 @@ net::monotonic_time group_driver::run() {
     }
     const bool has_finished_writes =
         !writes_.empty() && (log_ == nullptr || awaited_record() <= log_->durable());
-    return has_finished_writes
-               ? now
-               : std::min({group_.next_tick(), record_due_, leader_search_due_, route_search_due_});
+    return has_finished_writes ? now : std::min({group_.next_tick(), record_due_, leader_search_due_});
 }
 
 void group_driver::record_commit() {

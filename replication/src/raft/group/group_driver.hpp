@@ -83,8 +83,6 @@ private:
     void report_founding();
     /// Asks all linked nodes for a leader, if this member may have missed its removal.
     void look_for_leader(net::monotonic_time now);
-    /// Searches for other paths: as the leader, to silent members; without a leader, to the voters.
-    void look_for_routes(net::monotonic_time now);
     void perform(output& work);
     void finish_writes();
     void send(std::vector<message>& messages);
@@ -106,7 +104,6 @@ private:
     log_index recorded_commit_;
     net::monotonic_time record_due_ = net::no_deadline;
     net::monotonic_time leader_search_due_ = net::no_deadline;
-    net::monotonic_time route_search_due_ = net::no_deadline;
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
     bool has_reported_founding_ = false;

@@ -74,22 +74,12 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
 }
 
 std::optional<std::size_t> peer_links::index_of(node_id node) const noexcept {
-    for (std::size_t at = 0; at < peers_.size(); ++at) {
-        if (peers_[at].process.node == node && peers_[at].route) {
-            return at;
-        }
-    }
-    return direct_index_of(node);
-}
-
-std::optional<std::size_t> peer_links::direct_index_of(node_id node) const noexcept {
     // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
     // process can still finish after the handshake with the new one.
     std::optional<std::size_t> best;
     for (std::size_t at = 0; at < peers_.size(); ++at) {
         const crdt::replica_id& process = peers_[at].process;
-        if (process.node == node && !peers_[at].route &&
-            (!best || process.incarnation >= peers_[*best].process.incarnation)) {
+        if (process.node == node && (!best || process.incarnation >= peers_[*best].process.incarnation)) {
             best = at;
         }
     }
@@ -107,12 +97,8 @@ bool peer_links::reaches(const member_id& who) const noexcept {
 }
 
 net::nanoseconds peer_links::round_trip_to(node_id node) const {
-    const auto measured = [this](std::optional<std::size_t> index) {
-        return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
-    };
-    // Only the first hop of a route is measured.
-    const net::nanoseconds direct = measured(direct_index_of(node));
-    return relay_of(node) ? std::max(direct, 2 * measured(index_of(node))) : direct;
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
 }
 
 std::vector<node_id> peer_links::aliases_in(const configuration& members) const {
@@ -164,7 +150,6 @@ void peer_links::send(node_id node, codec::frame frame) {
 void peer_links::flush(net::monotonic_time now, protocol_output& out) {
     next_flush_ = net::no_deadline;
     for (peer& each : peers_) {
-        const std::size_t first = out.frames.size();
         if (each.ours != own_) {
             each.ours = own_;
             out.send(each.link, codec::encode(own_));
@@ -179,14 +164,6 @@ void peer_links::flush(net::monotonic_time now, protocol_output& out) {
             out.send(each.link, std::move(frame));
         }
         each.frames.clear();
-        for (std::size_t at = first; each.route && at < out.frames.size(); ++at) {
-            codec::frame& frame = out.frames[at].frame;
-            const codec::raft_relay envelope{.from = each.route->from,
-                                             .to = each.process.node,
-                                             .action = codec::relay_action::data,
-                                             .data = frame.bytes()};
-            frame = codec::encode(envelope, {}, frame.on());
-        }
     }
 }
 
@@ -239,69 +216,6 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
     }
     control.finish();
     to.messages.clear();
-}
-
-// --- Routes.
-
-void peer_links::add_route(node_id self, node_id node, node_id via) {
-    const codec::raft_hello* const greeting = greeting_of(node);
-    const peer& relay = peers_[*direct_index_of(via)];
-    peer added{relay.link, {node, 0}, relay.backlog, relay.round_trip, {}};
-    added.theirs = greeting != nullptr ? *greeting : codec::raft_hello();
-    added.route = relayed_path{self, via};
-    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
-    peers_.push_back(std::move(added));
-}
-
-void peer_links::remove_route(node_id node) noexcept {
-    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
-    if (const std::optional<std::size_t> index = direct_index_of(node)) {
-        peers_[*index].ours = {}; // a repeated greeting tells the node that frames may have been lost
-    }
-}
-
-void peer_links::set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept {
-    peer& found = peers_[*index_of(node)];
-    found.theirs = greeting;
-    found.route->is_confirmed = true;
-}
-
-bool peer_links::is_route_confirmed(node_id node) const noexcept {
-    return peers_[*index_of(node)].route->is_confirmed;
-}
-
-std::optional<node_id> peer_links::relay_of(node_id node) const noexcept {
-    const std::optional<std::size_t> index = index_of(node);
-    return index && peers_[*index].route ? std::optional(peers_[*index].route->via) : std::nullopt;
-}
-
-std::vector<node_id> peer_links::routed_through(node_id via) const {
-    std::vector<node_id> nodes;
-    for (const peer& each : peers_) {
-        if (each.route && each.route->via == via) {
-            nodes.push_back(each.process.node);
-        }
-    }
-    return nodes;
-}
-
-bool peer_links::send_directly(node_id node, codec::frame frame) {
-    const std::optional<std::size_t> index = direct_index_of(node);
-    if (index) {
-        peers_[*index].frames.push_back(std::move(frame));
-        request_tick_();
-    }
-    return index.has_value();
-}
-
-bool peer_links::is_overloaded(node_id node) const {
-    const std::optional<std::size_t> index = direct_index_of(node);
-    return index && peers_[*index].backlog && peers_[*index].backlog() > backlog_max;
-}
-
-bool peer_links::leads_to_latest_process(link_id link) const noexcept {
-    const crdt::replica_id& process = std::ranges::find(peers_, link, &peer::link)->process;
-    return peers_[*direct_index_of(process.node)].process == process;
 }
 
 } // namespace phoenix::replication::raft

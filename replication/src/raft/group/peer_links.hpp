@@ -7,8 +7,6 @@
 //
 // A large entry takes the bulk lane, where it delays no control frame. Later appends and proposals must not overtake it,
 // so they are held back until it has left. Meanwhile, the member gets heartbeats that name no entry.
-//
-// A route through another node (relay_routes.hpp) counts as a link, and is used in place of the direct ones.
 #pragma once
 
 #include <phoenix/codec/detail/generated/raft.hpp>
@@ -77,32 +75,6 @@ public:
 
     [[nodiscard]] net::monotonic_time next_flush() const noexcept { return next_flush_; }
 
-    // --- Routes.
-
-    /// Replaces any other route to `node`. The node's last greeting holds until the next one.
-    /// Precondition: `via` has a direct link.
-    void add_route(node_id self, node_id node, node_id via);
-    void remove_route(node_id node) noexcept;
-
-    /// Precondition: the node has a route.
-    void set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept;
-
-    /// True once a greeting has come over the route. Precondition: the node has a route.
-    [[nodiscard]] bool is_route_confirmed(node_id node) const noexcept;
-
-    /// Returns nullopt unless the node has a route.
-    [[nodiscard]] std::optional<node_id> relay_of(node_id node) const noexcept;
-    [[nodiscard]] std::vector<node_id> routed_through(node_id via) const;
-
-    /// Like send(), but uses no route. Returns false if the node has no direct link.
-    bool send_directly(node_id node, codec::frame frame);
-
-    /// True if the direct link to the node has too large a backlog for further entries.
-    [[nodiscard]] bool is_overloaded(node_id node) const;
-
-    /// Precondition: the link is known.
-    [[nodiscard]] bool leads_to_latest_process(link_id link) const noexcept;
-
 private:
     struct group_message {
         std::uint64_t group;
@@ -110,18 +82,11 @@ private:
         message content;
     };
 
-    struct relayed_path {
-        node_id from;
-        node_id via;
-        bool is_confirmed = false;
-    };
-
     struct peer {
         link_id link;
         crdt::replica_id process;
         std::function<std::size_t()> backlog;
         std::function<net::nanoseconds()> round_trip;
-        /// Unset for a route, since a relay does not keep the order of the two lanes.
         std::function<std::size_t(codec::frame_kind)> bulk_backlog;
         codec::raft_hello theirs = {};
         /// The last greeting that was sent.
@@ -132,8 +97,6 @@ private:
         std::vector<group_message> held = {};
         std::size_t held_bytes = 0;
         std::vector<codec::frame> frames = {};
-        /// Set for a route. `link` is then the link to the relay, which has an earlier entry of its own.
-        std::optional<relayed_path> route = {};
 
         [[nodiscard]] bool has_disk(std::uint64_t disk) const noexcept {
             return disk != 0 && theirs.disk == disk;
@@ -142,7 +105,6 @@ private:
 
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
-    [[nodiscard]] std::optional<std::size_t> direct_index_of(node_id node) const noexcept;
     void flush_messages(peer& to, protocol_output& out);
 
     static constexpr std::size_t backlog_max = 16UL * 1024 * 1024;

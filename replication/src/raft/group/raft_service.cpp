@@ -149,10 +149,7 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
 } // namespace
 
 raft_service::raft_service(net::loop& owner, node_id node, const service_settings& options)
-    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
-    context_->routes.on_reset = std::bind_front(&raft_service::reset_peer, this);
-    context_->routes.on_frame = std::bind_front(&raft_service::dispatch, this);
-}
+    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {}
 
 raft_service::~raft_service() {
     PHOENIX_ASSERT(runner_ == nullptr, "a Raft service outlives its run()");
@@ -545,9 +542,9 @@ void raft_service::attach(const node_context& node) {
 }
 
 std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::raft_hello,    codec::frame_kind::raft_steps,
+    static constexpr std::array all{codec::frame_kind::raft_hello, codec::frame_kind::raft_steps,
                                     codec::frame_kind::raft_snapshot, codec::frame_kind::raft_snapshot_ack,
-                                    codec::frame_kind::raft_survey,   codec::frame_kind::raft_relay};
+                                    codec::frame_kind::raft_survey};
     return all;
 }
 
@@ -560,7 +557,6 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
         has_unusable_link_ = true;
         return;
     }
-    context_->routes.link_up(node);
     context_->links.add(link, peer);
     reset_peer(node); // the link may replace a link to an earlier process of that node
 }
@@ -568,11 +564,8 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     context_->cluster.link_down(link);
     if (const std::optional<node_id> node = context_->links.node_of(link)) {
-        context_->routes.link_down(*node);
         context_->links.remove(link);
-        if (!context_->links.relay_of(*node)) {
-            reset_peer(*node);
-        }
+        reset_peer(*node);
     }
 }
 
@@ -590,11 +583,7 @@ void raft_service::receive(net::monotonic_time /*now*/, link_id link, const code
     if (frame.kind() == codec::frame_kind::raft_hello) {
         context_->links.set_greeting(link, codec::decode<codec::raft_hello>(frame, codec::limits()));
     }
-    if (frame.kind() != codec::frame_kind::raft_relay) {
-        dispatch(*node, frame);
-    } else if (is_wanted_.is_set()) {
-        context_->routes.receive(link, frame);
-    }
+    dispatch(*node, frame);
 }
 
 void raft_service::dispatch(node_id node, const codec::received_frame& frame) {

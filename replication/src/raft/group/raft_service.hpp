@@ -181,7 +181,6 @@ private:
     /// Precondition: the group is open.
     [[nodiscard]] hosted_group& group_named(const std::string& name) const;
 
-    /// Handles a frame that came over a link or a route.
     void dispatch(node_id node, const codec::received_frame& frame);
     void reset_peer(node_id node);
     void announce_leaving();

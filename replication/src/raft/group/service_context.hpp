@@ -12,7 +12,6 @@
 #include "raft/group/apply_budget.hpp"
 #include "raft/group/cluster_view.hpp"
 #include "raft/group/peer_links.hpp"
-#include "raft/group/relay_routes.hpp"
 #include "raft/group/saved_group.hpp"
 #include "raft/group/service_settings.hpp"
 
@@ -50,7 +49,6 @@ public:
     /// See raft_service::set_cluster_clock().
     std::function<std::uint64_t()> cluster_time;
     peer_links links;
-    relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval()};
     cluster_view cluster;
     /// See raft_service::until_groups_read().
     net::event has_read_groups;
