@@ -113,7 +113,7 @@ int main(int argc, char** argv) try {
     options.directory = argv[3];
     options.listen = argv[5];
     options.peers.assign(argv + 6, argv + argc);
-    options.raft_members = {.address = argv[5]};
+    options.raft_members.emplace();
     options.bootstrap_expect = 3;
     std::filesystem::create_directories(options.directory);
 

@@ -178,7 +178,7 @@ private:
         options.bootstrap_expect = 3;
         options.field_shards = 4; // the default would only take longer
         if (agrees_on_members_) {
-            options.raft_members = {.address = test_cluster::address_of(id)};
+            options.raft_members.emplace();
         }
         return options;
     }

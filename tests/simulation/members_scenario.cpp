@@ -237,8 +237,7 @@ private:
         options.tuning.gc = {.interval = 400ms, .search_interval = 2s};
         // Repairs would hide bugs.
         options.repair.interval = options.tuning.repair.scrub_interval = {};
-        options.raft_members = {
-            .address = own.address(), .directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
+        options.raft_members = {.directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
         options.bootstrap_delay = 0s; // the first node never loses its disk
         options.raft = {.directory = own.can_vote ? "/raft" : "", .voters_max = voters_max_};
         options.tuning.raft.snapshot_after_entries = 20;

@@ -262,7 +262,7 @@ private:
         options.bootstrap_expect = cluster_size;
         options.field_shards = 2;
         if (agrees_on_members_) {
-            options.raft_members = {.address = test_cluster::address_of(id)};
+            options.raft_members.emplace();
         } else {
             options.members = {1, 2, 3};
         }

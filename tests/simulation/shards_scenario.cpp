@@ -197,8 +197,7 @@ private:
             options.tuning.keyspaces.log_bytes_max = 0;
         }
         if (list_ == list_kind::raft) {
-            options.raft_members = {.address = test_cluster::address_of(options.id),
-                                    .may_vote = options.id <= shards_founders};
+            options.raft_members = {.may_vote = options.id <= shards_founders};
             options.bootstrap_expect = shards_founders;
             options.bootstrap_delay = 0s; // the founders never lose their disks
             options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;

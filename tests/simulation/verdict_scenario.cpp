@@ -181,7 +181,7 @@ private:
             options.bootstrap_expect = 3;
         }
         if (agrees_on_members_) {
-            options.raft_members = {.address = test_cluster::address_of(id)};
+            options.raft_members.emplace();
         }
         options.memory_max = 64UL << 20;
         options.raft.failure_stops_node = !survives_raft_;

@@ -23,7 +23,8 @@ constexpr std::size_t page_words = 96;
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 2 * row.foundings.size();
+    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 2 * row.foundings.size() +
+           row.address.size() / 8;
 }
 
 /// Returns the size of the union of two ascending lists.
@@ -176,6 +177,7 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
         if (row.node != from.node) {
             row.skipped.clear();
             row.marks.clear();
+            row.address.clear();
         }
     }
 }

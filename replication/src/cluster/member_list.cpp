@@ -4,6 +4,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "transport/own_address.hpp"
+
 #include <algorithm>
 #include <iterator>
 #include <set>
@@ -28,7 +30,7 @@ void merge_lowest(std::vector<codec::founding>& list, const std::vector<codec::f
     list.resize(std::min(list.size(), count));
 }
 
-/// Joins two rows of one node. A later incarnation replaces only the types and the limits.
+/// Joins two rows of one node. A later incarnation replaces only the facts of a process, such as its types.
 void join(codec::member& known, const codec::member& row) {
     const std::uint64_t listing = std::max(known.listing, row.listing);
     std::vector<codec::founding> foundings = known.foundings;
@@ -44,6 +46,10 @@ void join(codec::member& known, const codec::member& row) {
         merge_into(known.types, row.types);
         merge_into(known.skipped, row.skipped);
         merge_into(known.marks, row.marks);
+        if (known.address != row.address && std::pair(scope_of(row.address), row.address) >
+                                                std::pair(scope_of(known.address), known.address)) {
+            known.address = row.address;
+        }
     }
     known.listing = listing;
     known.foundings = std::move(foundings);
@@ -173,32 +179,31 @@ bool member_list::is_banned(node_id node) const noexcept {
 }
 
 bool member_list::is_majority_without(const std::vector<node_id>& absent) const {
-    const derived_lists& lists = derived();
     const auto is_present = [&](node_id node) {
         return !std::ranges::binary_search(absent, node);
     };
-    // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
-    return 2 * std::ranges::count_if(lists.electorate, is_present) > std::ssize(lists.electorate) ||
-           (lists.named.size() == 2 && std::ranges::all_of(lists.named, is_present));
+    return 2 * std::ranges::count_if(electorate(), is_present) > std::ssize(electorate());
 }
 
-const member_list::derived_lists& member_list::derived() const {
-    if (derived_.changes == changes_.count()) {
-        return derived_;
+const std::vector<node_id>& member_list::electorate() const {
+    if (electorate_changes_ == changes_.count()) {
+        return electorate_;
     }
-    derived_lists lists{changes_.count(), {}, configured_};
+    std::vector<node_id> named;
+    electorate_ = configured_;
     for (const auto& [node, row] : rows_) {
         if (configured_.empty() && !row.is_removed()) {
-            lists.electorate.push_back(node);
+            electorate_.push_back(node);
             if (row.is_named) {
-                lists.named.push_back(node);
+                named.push_back(node);
             }
         }
     }
-    if (lists.named.size() >= 3) {
-        lists.electorate = lists.named;
+    if (named.size() >= 3) {
+        electorate_ = std::move(named);
     }
-    return derived_ = std::move(lists);
+    electorate_changes_ = changes_.count();
+    return electorate_;
 }
 
 node_id member_list::find_without(std::uint64_t type) const noexcept {

@@ -81,7 +81,7 @@ public:
     /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
     /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
     /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
-    [[nodiscard]] const std::vector<node_id>& electorate() const { return derived().electorate; }
+    [[nodiscard]] const std::vector<node_id>& electorate() const;
 
     /// True if a majority remains without the members in `absent`, which must be ascending.
     [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
@@ -140,14 +140,6 @@ public:
     [[nodiscard]] const change_log<node_id>& changes() const noexcept { return changes_; }
 
 private:
-    /// Lists that follow from the rows, as of change number `changes`.
-    struct derived_lists {
-        std::optional<std::uint64_t> changes;
-        std::vector<node_id> named;
-        std::vector<node_id> electorate;
-    };
-
-    [[nodiscard]] const derived_lists& derived() const;
     void check() const noexcept;
 
     node_id self_;
@@ -161,7 +153,9 @@ private:
     change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;
-    mutable derived_lists derived_;
+    /// The electorate as of this number of changes.
+    mutable std::optional<std::uint64_t> electorate_changes_;
+    mutable std::vector<node_id> electorate_;
 };
 
 } // namespace phoenix::replication

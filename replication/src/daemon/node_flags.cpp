@@ -2,6 +2,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/flags.hpp>
 
+#include "cluster/list_rules.hpp"
 #include "daemon/control_group.hpp"
 #include "daemon/flag_parser.hpp"
 #include "daemon/host_ordinal.hpp"
@@ -72,6 +73,7 @@ private:
     std::vector<std::uint64_t> members_;
     bool is_raft_managed_ = options_.raft_members.has_value();
     member_options listed_ = options_.raft_members.value_or(member_options());
+    std::string address_ = options_.address.value_or("");
     std::optional<link_flags> links_;
     std::chrono::seconds repair_interval_ =
         std::chrono::duration_cast<std::chrono::seconds>(options_.repair.interval);
@@ -134,8 +136,9 @@ void node_flags::add_members() {
     flags_.add("--raft-members", is_raft_managed_,
                "Take part in a Raft-managed member list. `phoenix-admin members bootstrap` creates the list; "
                "later peers need only one --peer");
-    flags_.add("--advertise", listed_.address,
-               "HOST:PORT at which the other members dial this peer; by default, the first --listen address");
+    flags_.add("--advertise", address_,
+               "HOST:PORT at which the other members dial this peer, or an empty text if they cannot; by "
+               "default, a --listen address");
     flags_.add(
         "--voters", options_.raft.voters_max,
         "Maximum number of peers with --data that vote on the member list, and in the Raft groups that "
@@ -281,12 +284,21 @@ void node_flags::apply_identity() {
 }
 
 void node_flags::apply_member_list() {
+    const auto expect_address = [](const std::string& address) {
+        if (!is_member_address(address)) {
+            throw std::runtime_error(
+                "--advertise: expected HOST:PORT at which other peers can dial this one, such "
+                "as 10.0.0.1:7101, found " +
+                address);
+        }
+    };
+    if (flags_.is_given("--advertise")) {
+        expect_address(options_.address.emplace(address_));
+    }
     if (!is_raft_managed_ && options_.bootstrap_expect == 0) {
         options_.raft_members.reset();
-        for (const std::string name : {"--voters", "--advertise"}) {
-            if (flags_.is_given(name)) {
-                throw std::invalid_argument(name + " requires --raft-members or --bootstrap-expect");
-            }
+        if (flags_.is_given("--voters")) {
+            throw std::invalid_argument("--voters requires --raft-members or --bootstrap-expect");
         }
         return;
     }
@@ -295,16 +307,9 @@ void node_flags::apply_member_list() {
                                              "which must remember that they have created the cluster",
                                              options_.bootstrap_expect));
     }
-    if (listed_.address.empty() && !options_.listen.empty()) {
-        listed_.address = options_.listen.front().to_string();
-    }
-    try {
-        listed_.validate();
-    } catch (const std::exception&) {
-        throw std::runtime_error(
-            "--advertise: expected HOST:PORT at which other peers can dial this one, such "
-            "as 10.0.0.1:7101, found " +
-            listed_.address);
+    // The list needs the address before any link has shown which interface a wildcard stands for.
+    if (!options_.address && !options_.listen.empty()) {
+        expect_address(options_.listen.front().to_string());
     }
     options_.raft_members = listed_;
 }

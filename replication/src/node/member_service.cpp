@@ -7,7 +7,6 @@
 
 #include "base/change_signal.hpp"
 #include "base/failure.hpp"
-#include "base/options_check.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/list_keeper.hpp"
 #include "raft/log/record_file.hpp"
@@ -61,20 +60,14 @@ constexpr const char* no_member_list =
 
 } // namespace
 
-void member_options::validate() const {
-    constexpr options_check expect("node_options", "raft_members.");
-    expect(is_member_address(address), "address",
-           "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
-}
-
 class member_service::parts {
 public:
     /// Returns an outcome once there is one.
     using condition = std::function<std::optional<result<std::uint64_t>>()>;
 
-    parts(net::loop& owner, const member_options& settings, raft::raft_service& voting)
-        : loop(owner), options(settings), groups(voting),
-          exchange(settings.address, can_vote(), initial_members(), [this] { changed(); }) {
+    parts(net::loop& owner, const member_options& settings, std::string announced, raft::raft_service& voting)
+        : loop(owner), options(settings), address(std::move(announced)), groups(voting),
+          exchange(address, can_vote(), initial_members(), [this] { changed(); }) {
         if (can_vote()) {
             keeper = std::make_unique<detail::list_keeper>(owner, voting, exchange);
         }
@@ -97,6 +90,7 @@ public:
 
     net::loop& loop;
     const member_options options;
+    const std::string address;
     raft::raft_service& groups;
     list_exchange exchange;
     /// Null unless this node can vote.
@@ -335,8 +329,9 @@ net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers,
 
 // --- The interface.
 
-member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service& groups)
-    : parts_(std::make_unique<parts>(owner, options, groups)) {}
+member_service::member_service(net::loop& owner, const member_options& options, std::string address,
+                               raft::raft_service& groups)
+    : parts_(std::make_unique<parts>(owner, options, std::move(address), groups)) {}
 
 member_service::~member_service() = default;
 
@@ -375,7 +370,7 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
                     "the list is full: it holds at most {} members, and {} nodes with the former members",
                     list_members_max, list_rows_max));
         }
-        if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
+        if (has_member(list, self) && find_row(list, self)->address == with.address) {
             return result<std::uint64_t>::ok(list.number);
         }
         return std::nullopt;

@@ -11,6 +11,7 @@
 
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
+#include "cluster/list_rules.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 #include "raft/kv/kv_machine.hpp"
@@ -139,6 +140,8 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     // A lenient node would restore the backup alone, and then revive removed data in its running cluster.
     expect(restore_from.empty() || !life.starts_leniently, "restore_from", "empty for a lenient start");
     detail::validate_memory_max(memory_max);
+    expect(is_member_address(address.value_or("")), "address",
+           "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
     expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
@@ -163,9 +166,6 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     pubsub.validate();
     recording.validate();
     service_options_of(*this).validate();
-    if (raft_members) {
-        raft_members->validate();
-    }
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& options)

@@ -138,6 +138,7 @@ namespace {
     for (const std::string& each : options.peers) {
         naming_option("node_options::peers", [&] { mesh_.dial(each); });
     }
+    mesh_.set_address(options.address);
     for (const net::endpoint& each : options.listen) {
         mesh_.listen(each);
     }
@@ -456,6 +457,7 @@ void node_impl::tick() {
     if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !is_banned_)) {
         mark_named_members();
         enforce_bans();
+        update_routes();
         is_review_due_ = is_review_due_ || list_.rows().at(self().node).may_lack_writes();
     }
     if (log_) {
@@ -1116,6 +1118,17 @@ void node_impl::mark_named_members() {
             members_.merge({.node = each.node, .is_named = true});
         }
     }
+}
+
+void node_impl::update_routes() {
+    members_.merge({.node = self().node, .incarnation = self().incarnation, .address = mesh_.address()});
+    std::map<node_id, std::string> addresses;
+    for (const auto& [node, row] : list_.rows()) {
+        if (node != self().node && list_.is_listed(node) && !row.is_banned() && !is_banned_) {
+            addresses.emplace_hint(addresses.end(), node, row.address);
+        }
+    }
+    mesh_.set_members(addresses);
 }
 
 void node_impl::set_source(member_source& source) {

@@ -201,6 +201,8 @@ private:
     [[nodiscard]] const std::vector<target_status>& targets() const;
     /// Sets codec::member::is_named for the members that have answered at a dialled address.
     void mark_named_members();
+    /// Announces this node's address, and passes those of the other members to the mesh.
+    void update_routes();
     void write_metrics(telemetry::metric_writer& out);
 
     // --- mesh_handler

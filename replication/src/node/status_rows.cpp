@@ -74,6 +74,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
         row.software = connection->peer().software;
         row.address = connection->address();
         row.dialled = connection->side() == handshake::side::dialer;
+        row.relay = connection->relay();
         row.round_trip = connection->round_trip();
         row.protection = connection->connection().protection();
         row.received_bytes = connection->total().received_bytes;

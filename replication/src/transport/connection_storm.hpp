@@ -34,9 +34,11 @@ public:
         count(now, welcomed_.size());
     }
 
+    [[nodiscard]] bool is_raging(net::monotonic_time now) const noexcept { return now < ends_; }
+
     /// Returns the value that a link's timeout has at this time.
     [[nodiscard]] net::nanoseconds stretch(net::monotonic_time now, net::nanoseconds timeout) const noexcept {
-        return now < ends_ ? std::max(timeout, duration) : timeout;
+        return is_raging(now) ? std::max(timeout, duration) : timeout;
     }
 
 private:

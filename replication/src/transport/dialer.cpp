@@ -139,7 +139,7 @@ void dialer::log(const dial_result& result) {
 }
 
 bool dialer::is_linked() const noexcept {
-    return sessions_.find(last_.peer) != nullptr;
+    return sessions_.has_direct(last_.peer);
 }
 
 net::task<> dialer::while_linked(net::nanoseconds recheck) {

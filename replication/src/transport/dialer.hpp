@@ -1,4 +1,4 @@
-// Dials one address whenever there is no session with the node at that address.
+// Dials one address whenever there is no direct session with the node at that address.
 //
 //   dialer one(loop, "db.internal:7000", endpoint, sessions, connector, options);
 //   co_await one.run();                             // until stopped, or until the address is dropped

@@ -76,6 +76,13 @@ public:
     /// Continues on another transport. Precondition: nothing was read yet.
     void replace(std::unique_ptr<transport> connection) noexcept { transport_ = std::move(connection); }
 
+    /// Exchanges the connections of two streams, with their unread data. The state of the decompression stays.
+    void swap_connections(frame_stream& other) noexcept {
+        std::swap(transport_, other.transport_);
+        std::swap(reader_, other.reader_);
+        std::swap(arrived_, other.arrived_);
+    }
+
     /// Makes the two functions below record frames, unless `recorder` is null. It must outlive the stream.
     void set_recorder(frame_recorder* recorder, const std::string& address) {
         if (recorder != nullptr) {

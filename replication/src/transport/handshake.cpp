@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstring>
 #include <string_view>
 #include <utility>
 
@@ -196,6 +197,7 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
     if (std::optional<handshake_refused> refusal = admit_ ? admit_(peer_.replica) : std::nullopt) {
         return std::move(*refusal);
     }
+    movable_session_ = at_.movable_session ? at_.movable_session() : 0;
     if (at_.join_origin && !peer_.is_admin_client()) {
         at_.join_origin(peer_.origin, peer_.replica.node);
     }
@@ -232,6 +234,9 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
     peer_.backup = theirs.terms.backup;
     peer_.is_restoring = theirs.terms.has(codec::admission_terms::is_restoring);
+    std::memcpy(&peer_.session_number, transcript().data(), sizeof peer_.session_number);
+    peer_.session_number |= 1U;
+    peer_.moved_session = theirs.moved_session == movable_session_ ? movable_session_ : 0;
     peer_.window_bytes = theirs.window_bytes;
     peer_.compressions = theirs.compressions;
     peer_.compression_window_bytes = theirs.compression_window_bytes;
@@ -298,6 +303,7 @@ codec::welcome handshake::welcome() const {
     mine.compressions = options_.compressions;
     mine.compression_window_bytes = options_.compression_window_bytes;
     mine.terms = terms_;
+    mine.moved_session = movable_session_;
     // If the formats do not fit, the peer checks them when they arrive with the members.
     if (wire_bytes_of(formats_) <= options_.frames.frame_bytes_max / 2) {
         mine.formats = formats_;

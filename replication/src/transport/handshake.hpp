@@ -103,6 +103,10 @@ struct session_peer {
     std::uint64_t backup = 0;
     bool is_restoring = false;
     cluster_origin origin = {};
+    /// Known to both sides, and different for each handshake. Never 0.
+    std::uint64_t session_number = 0;
+    /// The number of the relayed session that both sides move to this connection; 0 if a new session begins.
+    std::uint64_t moved_session = 0;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };
@@ -136,6 +140,8 @@ public:
         /// Gets the origin of an authenticated node, which cannot complete the handshake before this has returned.
         /// Throws handshake_refused. May be empty.
         std::function<void(const cluster_origin& theirs, node_id node)> join_origin = {};
+        /// Returns codec::welcome::moved_session. Called once the peer is admitted. May be empty.
+        std::function<std::uint64_t()> movable_session = {};
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `options` and everything
@@ -225,6 +231,7 @@ private:
     /// Index of the secret that this side authenticates with. An acceptor uses the same secret as the dialer.
     std::size_t secret_ = 0;
     std::uint64_t their_time_us_ = 0;
+    std::uint64_t movable_session_ = 0;
     bool authenticates_frames_ = false;
     /// False if one side has no secret. The proofs then use an empty key.
     bool uses_secret_ = true;

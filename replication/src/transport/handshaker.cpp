@@ -6,7 +6,9 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include "transport/relay.hpp"
 #include "transport/session_constants.hpp"
+#include "transport/socket_transport.hpp"
 #include "transport/tls_transport.hpp"
 
 #include <fmt/format.h>
@@ -103,6 +105,7 @@ struct handshaker::attempt {
     const handshake::side side;
     const std::size_t secret;
     admission admit;
+    std::function<std::uint64_t()> movable_session;
     /// Empty until the transport is ready.
     std::optional<handshake> state;
     /// The incarnation in this side's hello.
@@ -110,12 +113,14 @@ struct handshaker::attempt {
     /// The routine refusal that has ended the handshake (handshake::react), or null.
     std::exception_ptr refusal;
     bool is_in_tls = false;
+    bool is_spliced = false;
     bool follows_proof = false;
 };
 
 net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side, std::size_t secret,
-                                      admission admit) {
+                                      admission admit, std::function<std::uint64_t()> movable_session) {
     attempt with(frames, side, secret, std::move(admit));
+    with.movable_session = std::move(movable_session);
     greeting met;
     bool has_answered = true;
     if (side == handshake::side::dialer) {
@@ -124,7 +129,8 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
     try {
         co_await shake_hands(with);
         met.failure = with.refusal;
-        if (!met.failure) {
+        met.is_spliced = with.is_spliced;
+        if (!met.failure && !met.is_spliced) {
             met.welcomed = with.state->peer();
         }
     } catch (...) {
@@ -181,11 +187,14 @@ net::task<> handshaker::shake_hands(attempt& with) {
         seat.emplace(*this, with.frames);
     }
     net::nanoseconds time_left = storm_.stretch(loop_.now(), options_.handshake_deadline);
-    if (credentials_ != nullptr) {
+    if (credentials_ != nullptr || (seat && relay_ != nullptr && relay_->expects_tickets())) {
         const net::monotonic_time began = loop_.now();
         net::event never;
         net::event& evicted = seat ? seat->evicted : never;
-        co_await net::with_deadline(net::when_any(secure(with), evicted.wait()), time_left);
+        co_await net::with_deadline(net::when_any(prepare_transport(with), evicted.wait()), time_left);
+        if (with.is_spliced) {
+            co_return;
+        }
         if (evicted.is_set()) {
             with.frames.connection().reset();
             net::throw_error(net::errc::closed, "too many connections are in their handshakes");
@@ -195,14 +204,26 @@ net::task<> handshaker::shake_hands(attempt& with) {
     co_await net::with_deadline(exchange_frames(with), time_left);
 }
 
-net::task<> handshaker::secure(attempt& with) {
+net::task<> handshaker::prepare_transport(attempt& with) {
     net::stream* const socket = with.frames.connection().plain_socket();
-    PHOENIX_ASSERT(socket != nullptr, "TLS needs a socket");
+    PHOENIX_ASSERT(socket != nullptr, "a handshake begins on a socket");
     const bool is_dialer = with.side == handshake::side::dialer;
     if (is_dialer) {
         with.is_in_tls = who_.security.tls != tls_mode::allowed;
     } else {
-        with.is_in_tls = co_await begins_with_tls(socket);
+        const std::string opening = co_await peek_opening(socket);
+        with.is_in_tls = credentials_ != nullptr && is_tls_opening(std::as_bytes(std::span(opening)));
+        if (relay_ != nullptr && opening.starts_with(relay_opening)) {
+            std::array<std::byte, relay_opening.size()> skipped{};
+            digest256 ticket{};
+            co_await socket->read_exactly(skipped);
+            co_await socket->read_exactly(ticket);
+            with.is_spliced = relay_->redeem(ticket, *socket);
+            if (!with.is_spliced) {
+                throw handshake_refused(close_reason::wrong_proof,
+                                        "expected a ticket that this relay has issued");
+            }
+        }
     }
     if (with.is_in_tls) {
         std::unique_ptr<transport> secured =
@@ -217,6 +238,7 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     handshake::moment at;
     at.time_us = view_.kept_time();
     at.secret = with.secret;
+    at.movable_session = std::move(with.movable_session);
     at.origin = view_.origin();
     at.join_origin = [this](const cluster_origin& theirs, node_id node) {
         view_.join_origin(theirs, node);

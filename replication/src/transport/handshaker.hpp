@@ -35,6 +35,7 @@
 namespace phoenix::replication {
 
 class link_credentials;
+class relay;
 
 /// The facts about the cluster that a handshake needs.
 class cluster_view {
@@ -76,6 +77,8 @@ struct greeting {
     std::exception_ptr failure{};
     /// True if `refusal` is due to the settings of the two sides, so that it will be repeated until one of them changes.
     bool is_mismatch = false;
+    /// True if the peer has shown a ticket, and the relay has taken over the connection.
+    bool is_spliced = false;
 
     /// True if the handshake was refused only because another connection is used instead. An unauthenticated peer's
     /// claim of that does not count: it would hide a failure from the log.
@@ -102,9 +105,13 @@ public:
 
     /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret that a dialer authenticates
     /// with: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
-    /// returns. Throws only errc::canceled.
+    /// returns. See handshake::moment for `movable_session`. Throws only errc::canceled.
     [[nodiscard]] net::task<greeting> greet(frame_stream& frames, handshake::side side, std::size_t secret,
-                                            admission admit);
+                                            admission admit,
+                                            std::function<std::uint64_t()> movable_session = {});
+
+    /// Lets accepted connections show tickets of this relay, which must outlive the handshaker.
+    void set_relay(relay& splices) noexcept { relay_ = &splices; }
 
     /// Number of accepted connections whose handshakes are in progress.
     [[nodiscard]] std::size_t strangers() const noexcept { return unauthenticated_.size(); }
@@ -137,8 +144,9 @@ private:
     struct attempt;
 
     [[nodiscard]] net::task<> shake_hands(attempt& with);
-    /// Puts TLS below the frames, if this node's mode and the peer's first bytes call for it.
-    [[nodiscard]] net::task<> secure(attempt& with);
+    /// Puts TLS below the frames, or passes the connection to the relay, if this node's mode and the peer's first bytes
+    /// call for it.
+    [[nodiscard]] net::task<> prepare_transport(attempt& with);
     [[nodiscard]] net::task<> exchange_frames(attempt& with);
     void evict_oldest_unauthenticated();
 
@@ -148,6 +156,7 @@ private:
     cluster_view& view_;
     mesh_counters& counters_;
     const link_credentials* credentials_;
+    relay* relay_ = nullptr;
     /// Oldest first; at most session_options::unauthenticated_max.
     std::list<unauthenticated_peer*> unauthenticated_;
     /// See codec::admission_terms::was_refused.

@@ -7,10 +7,12 @@
 //
 // A mesh consists of these parts, each with a header of its own:
 //
-//   directory, dialer      the names to dial, and their addresses
+//   discovery, dialer      the names to dial, and their addresses
+//   router                 dials the members, and finds a relay where that fails
+//   relay                  carries the links of other members
 //   session_opener         connects to an address
 //   session_acceptor       accepts connections
-//   handshaker                runs the handshake on dialled and accepted connections
+//   handshaker             runs the handshake on dialled and accepted connections
 //   session_host           runs the sessions, and reports them to the mesh_handler
 //   certificate_watch      applies new TLS credentials, also to the sessions that are running
 //
@@ -28,12 +30,15 @@
 #include "transport/handshaker.hpp"
 #include "transport/mesh_handler.hpp"
 #include "transport/mesh_state.hpp"
+#include "transport/relay.hpp"
+#include "transport/router.hpp"
 #include "transport/session_acceptor.hpp"
 #include "transport/session_host.hpp"
 #include "transport/session_opener.hpp"
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,6 +52,15 @@ public:
 
     mesh(const mesh&) = delete;
     mesh& operator=(const mesh&) = delete;
+
+    /// Sets node_options::address. Call before listen().
+    void set_address(const std::optional<std::string>& configured) { state_.address.configure(configured); }
+
+    /// The address that this node announces; empty if it has none. A change calls mesh_handler::targets_changed().
+    [[nodiscard]] const std::string& address() const noexcept { return state_.address.text(); }
+
+    /// See router::set_members().
+    void set_members(const std::map<node_id, std::string>& addresses) { router_.set_members(addresses); }
 
     /// Binds and listens. Call before run(), once for each address.
     void listen(const net::endpoint& local) { acceptor_.listen(local); }
@@ -62,7 +76,7 @@ public:
     /// Stops dialling a name; sessions stay up. Returns false if the name is not dialled.
     bool stop_dialling(std::string_view name) { return discovery_.remove(name); }
 
-    [[nodiscard]] std::vector<target_status> targets() const { return discovery_.status(); }
+    [[nodiscard]] std::vector<target_status> targets() const;
 
     /// Returns the latest refused connection from each node, unless that node has had a session since then. Lists at
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
@@ -107,8 +121,11 @@ public:
         host_.close(which, reason, text);
     }
 
-    /// Ends the sessions with a node and refuses new ones until heal().
-    void cut(node_id node) { host_.cut(node); }
+    /// Ends all uses of the direct link to a node, and refuses new ones until heal().
+    void cut(node_id node) {
+        host_.cut(node);
+        relay_.close(node);
+    }
 
     void heal(node_id node) { state_.sessions.set_cut(node, false); }
 
@@ -148,6 +165,8 @@ private:
     session_acceptor acceptor_;
     session_opener opener_;
     discovery discovery_;
+    relay relay_;
+    router router_;
     certificate_watch certificates_;
 };
 

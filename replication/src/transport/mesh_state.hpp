@@ -9,6 +9,7 @@
 #include "transport/handshake.hpp"
 #include "transport/link_credentials.hpp"
 #include "transport/mesh_handler.hpp"
+#include "transport/own_address.hpp"
 #include "transport/refusal_list.hpp"
 #include "transport/session_table.hpp"
 
@@ -30,6 +31,7 @@ struct mesh_state {
     session_options options;
     mesh_handler& handler;
     session_table sessions;
+    own_address address;
     refusal_list refusals;
     mesh_counters counters;
     /// Null if TLS is off.

@@ -47,7 +47,7 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 
 /// True for the session's own frames, such as pings. They are sent at once, so they never wait for compression.
 [[nodiscard]] bool is_urgent(const codec::frame& which) noexcept {
-    return which.kind() <= codec::frame_kind::fragment;
+    return which.kind() <= codec::frame_kind::fragment || which.kind() == codec::frame_kind::route;
 }
 
 [[nodiscard]] bool allows_throttling(const session_peer& peer) noexcept {
@@ -63,20 +63,23 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 } // namespace
 
 session::session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
-                 handshake::side which, std::string address, const session_options& options)
-    : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
-      address_(std::move(address)), options_(options),
+                 link_route route, const session_options& options, route_observer* observer)
+    : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), route_(std::move(route)),
+      options_(options), observer_(observer),
       throttle_(allows_throttling(peer_) ? options.bulk_delay : net::nanoseconds(0)),
       fragments_(frames_.limits()), compacts_acks_(options.compression != link_compression::none &&
                                                    (peer_.compressions & codec::compact_acks_bit) != 0),
       compressor_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
                   codec::compressible_bytes(peer_.frames.frame_bytes_max)),
-      choice_(options.compression, peer_.compressions & codec::supported_compressions(),
-              std::min(options.compression_window_bytes, peer_.compression_window_bytes)),
-      heard_(owner.now()) {
+      choice_(first_choice()), heard_(owner.now()) {
     if (options.compression != link_compression::none) {
         frames_.accept_compressed(options.compression_window_bytes);
     }
+}
+
+compression_choice session::first_choice() const {
+    return {options_.compression, peer_.compressions & codec::supported_compressions(),
+            std::min(options_.compression_window_bytes, peer_.compression_window_bytes)};
 }
 
 void session::send(codec::frame frame) {
@@ -137,8 +140,56 @@ void session::end(const session_closed& why) {
 }
 
 bool session::is_silent() const noexcept {
-    return connection().received_bytes() == heard_bytes_ &&
-           (loop_.now() - heard_) / 2 >= options_.ping_interval;
+    return frames_.connection().received_bytes() == heard_bytes_ &&
+           loop_.now() - heard_ - options_.ping_interval / 4 - 4 * round_trip() >= options_.ping_interval;
+}
+
+session::traffic session::own_traffic() const noexcept {
+    const traffic other =
+        other_ ? traffic{other_->connection().received_bytes(), other_->connection().sent_bytes()} : relayed_;
+    return {other.received_bytes + frames_.connection().received_bytes(),
+            other.sent_bytes + frames_.connection().sent_bytes()};
+}
+
+void session::move_to(frame_stream direct, link_route route) {
+    PHOENIX_ASSERT(route_.relay != 0 && route.relay == 0, "a session moves from a relay to the direct path",
+                   route_.relay, route.relay);
+    route_ = std::move(route);
+    next_output_ = &other_.emplace(std::move(direct)).connection();
+    moved_at_ = loop_.now();
+    has_direct_.set();
+    has_output_.set();
+}
+
+net::task<> session::move_output() {
+    const codec::frame marker = codec::encode(codec::moved{});
+    co_await output_->write(marker.bytes());
+    output_ = std::exchange(next_output_, nullptr);
+    moved_at_ = loop_.now();
+    // The choice compares totals of the connection.
+    choice_ = first_choice();
+    raw_bytes_ = 0;
+    write_time_ = {};
+}
+
+net::task<> session::move_input() {
+    if (!std::exchange(reads_from_relay_, false)) {
+        end(session_closed(close_reason::protocol_violation, "expected a `moved` frame only from a relay"));
+        co_return;
+    }
+    // The peer's frame may have overtaken the end of its handshake.
+    co_await has_direct_.wait();
+    frames_.swap_connections(*other_);
+    moved_at_ = loop_.now();
+}
+
+void session::close_relayed_connection() noexcept {
+    // The peer may not have read all of it yet, and a reset would make the relay drop the rest.
+    if (other_ && next_output_ == nullptr && output_ == &frames_.connection() &&
+        loop_.now() - *moved_at_ >= options_.silence_max) {
+        relayed_ = {other_->connection().received_bytes(), other_->connection().sent_bytes()};
+        other_.reset();
+    }
 }
 
 void session::throw_end() const {
@@ -157,7 +208,7 @@ net::task<> session::run(session_receiver& receiver) {
         const codec::frame bye =
             session_closed(close_reason::leaving, "the program is stopping the node").bye();
         frames_.record_sent(bye);
-        static_cast<void>(frames_.try_write(bye));
+        static_cast<void>(output_->try_write(bye.bytes()));
     } else if (ending_) {
         throw_end(); // the peer may have closed the connection for the same reason, before the bye was sent
     }
@@ -193,7 +244,11 @@ net::task<> session::read(session_receiver& receiver) {
             if (frames_.has_ended()) {
                 net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
             }
-            co_await connection().until_readable();
+            co_await frames_.connection().until_readable();
+            continue;
+        }
+        if (received->kind() == codec::frame_kind::moved) [[unlikely]] {
+            co_await move_input();
             continue;
         }
         try {
@@ -270,6 +325,13 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
     if (ending_) {
         return;
     }
+    if (frame.kind() >= codec::frame_kind::ack) [[likely]] {
+        return receiver.received(*this, frame);
+    }
+    handle_own(receiver, frame);
+}
+
+void session::handle_own(session_receiver& receiver, const codec::received_frame& frame) {
     if (frame.kind() == codec::frame_kind::ping) {
         const std::uint64_t token = codec::decode<codec::ping>(frame.payload(), {}).token;
         send(codec::encode(codec::pong{token}));
@@ -291,6 +353,11 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
             bye.highest_incarnation = 0;
         }
         throw session_closed(bye);
+    } else if (frame.kind() == codec::frame_kind::route) {
+        const auto message = codec::decode<codec::route>(frame.payload(), {});
+        if (observer_ != nullptr) {
+            observer_->received(*this, message);
+        }
     } else {
         receiver.received(*this, frame);
     }
@@ -436,6 +503,9 @@ net::task<> session::write() {
     bool is_sending_parts = false;
     for (;;) {
         for (;;) {
+            if (next_output_ != nullptr) [[unlikely]] {
+                co_await move_output();
+            }
             if (!ending_ && throttle_.wants_ping()) {
                 send_ping(true);
             }
@@ -479,7 +549,7 @@ net::task<> session::write() {
             }
         }
         if (ending_) {
-            co_await frames_.connection().finish();
+            co_await connection().finish();
             throw_end();
         }
         const net::monotonic_time idle_since = loop_.now();
@@ -506,9 +576,11 @@ net::task<> session::watch(session_receiver& receiver) {
             net::later(loop_.now(), pause), receiver.has_many_links() ? period / 25 : net::nanoseconds(0));
         co_await net::sleep_until(due);
         const net::monotonic_time now = loop_.now();
-        if (const std::uint64_t received = connection().received_bytes(); received != heard_bytes_) {
+        if (const std::uint64_t received = frames_.connection().received_bytes(); received != heard_bytes_) {
             heard_bytes_ = received;
             heard_ = now;
+        } else if (observer_ != nullptr && now - heard_ >= options_.ping_interval) {
+            observer_->fell_quiet(*this);
         }
         const auto has_waited = [&](net::nanoseconds limit, net::nanoseconds between_pings) {
             return now - heard_ >= receiver.stretch(limit) &&
@@ -525,8 +597,8 @@ net::task<> session::watch(session_receiver& receiver) {
         if (!is_hurried || now - pinged_ >= options_.ping_interval ||
             now - std::max(heard_, pinged_) >= recovery / 10) {
             pinged_ = now;
-            const bool is_spare = std::exchange(has_answered_, false) && side_ == handshake::side::acceptor &&
-                                  receiver.has_many_links();
+            const bool is_spare = std::exchange(has_answered_, false) &&
+                                  side() == handshake::side::acceptor && receiver.has_many_links();
             if (++pings_ % pings_per_measurement == 1 || !is_spare) {
                 send_ping(false);
             }
@@ -534,6 +606,7 @@ net::task<> session::watch(session_receiver& receiver) {
             // Otherwise, one state transfer would leave its buffers on the link for good.
             frames_.shrink();
             fragments_.shrink();
+            close_relayed_connection();
         }
     }
 }

@@ -1,6 +1,6 @@
 // One authenticated connection to a peer: two outgoing lanes, incoming frames, and a liveness check.
 //
-//   session talk(loop, id, std::move(frames), peer, side, address, options);
+//   session talk(loop, id, std::move(frames), peer, route, options);
 //   talk.send(frame);                       // never waits
 //   co_await talk.run(receiver);            // until it ends; throws the reason
 //
@@ -15,6 +15,9 @@
 // Neither the sender nor the receiver of a frame sees its compression. Acks are made compact when they are queued
 // (codec/detail/compact_ack.hpp). Frames are packed when they are written, if that pays (compression_choice.hpp). Pings,
 // pongs and the reason for closing are never compressed.
+//
+// A relayed session can move to a direct connection. Each side ends its output on the old connection with a `moved`
+// frame, and reads the new one only after the peer's. So all frames arrive once and in order, and protocols see no change.
 #pragma once
 
 #include <phoenix/codec/detail/compact_ack.hpp>
@@ -45,7 +48,28 @@ namespace phoenix::replication {
 /// The number of a session: a node numbers its sessions in the order of their creation, and never reuses a number.
 enum class session_id : std::uint64_t {};
 
+/// The way in which a connection has come about.
+struct link_route {
+    handshake::side side = handshake::side::dialer;
+    /// The address that was dialled, or from which the peer has connected. With a relay, the relay's address.
+    std::string address = {};
+    /// The only node that may answer; 0 for any.
+    node_id expected = 0;
+    /// 0 for a direct connection.
+    node_id relay = 0;
+};
+
 class session;
+
+class route_observer {
+public:
+    virtual ~route_observer() = default;
+
+    virtual void received(const session& from, const codec::route& message) = 0;
+
+    /// Called at least once in each ping interval in which nothing has arrived.
+    virtual void fell_quiet(const session& which) noexcept = 0;
+};
 
 class session_receiver {
 public:
@@ -76,9 +100,9 @@ private:
 
 class session {
 public:
-    /// `options` must outlive the session.
-    session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
-            handshake::side which, std::string address, const session_options& options);
+    /// `options` and `observer` must outlive the session. Without an observer, `route` frames are ignored.
+    session(net::loop& owner, session_id id, frame_stream connection, session_peer peer, link_route route,
+            const session_options& options, route_observer* observer = nullptr);
 
     session(const session&) = delete;
     session& operator=(const session&) = delete;
@@ -87,10 +111,19 @@ public:
 
     [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
 
-    [[nodiscard]] handshake::side side() const noexcept { return side_; }
+    [[nodiscard]] handshake::side side() const noexcept { return route_.side; }
 
-    /// The address at which the peer was dialled, or from which it connected.
-    [[nodiscard]] const std::string& address() const noexcept { return address_; }
+    [[nodiscard]] const std::string& address() const noexcept { return route_.address; }
+
+    [[nodiscard]] node_id relay() const noexcept { return route_.relay; }
+
+    /// True if the peer accepts frames of kind `route`.
+    [[nodiscard]] bool routes() const noexcept { return (peer_.features & codec::feature::routing) != 0; }
+
+    /// Continues on a direct connection, whose handshake has named this session. Precondition: relay() is not 0.
+    void move_to(frame_stream direct, link_route route);
+
+    [[nodiscard]] bool has_moved() const noexcept { return moved_at_.has_value(); }
 
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
@@ -114,19 +147,23 @@ public:
     /// errc::canceled if this coroutine was cancelled, or the error of the transport or of a malformed frame.
     [[nodiscard]] net::task<> run(session_receiver& receiver);
 
-    [[nodiscard]] const transport& connection() const noexcept { return frames_.connection(); }
+    /// The connection to which the session writes.
+    [[nodiscard]] const transport& connection() const noexcept { return *output_; }
 
-    [[nodiscard]] transport& connection() noexcept { return frames_.connection(); }
+    [[nodiscard]] transport& connection() noexcept { return *output_; }
 
     struct traffic {
         std::uint64_t received_bytes = 0;
         std::uint64_t sent_bytes = 0;
     };
 
+    /// The traffic of this session, on all its connections.
+    [[nodiscard]] traffic own_traffic() const noexcept;
+
     /// The traffic of this session, plus that of earlier sessions with the same peer process.
     [[nodiscard]] traffic total() const noexcept {
-        return {earlier_.received_bytes + connection().received_bytes(),
-                earlier_.sent_bytes + connection().sent_bytes()};
+        const traffic own = own_traffic();
+        return {earlier_.received_bytes + own.received_bytes, earlier_.sent_bytes + own.sent_bytes};
     }
 
     void set_earlier(const traffic& earlier) noexcept { earlier_ = earlier; }
@@ -159,7 +196,8 @@ public:
     /// True while bulk frames wait for the peer to read earlier ones.
     [[nodiscard]] bool is_throttled() const noexcept { return is_throttled_; }
 
-    /// True if nothing has arrived for two ping intervals, although a healthy peer answers each ping.
+    /// True if nothing has arrived for a ping interval, a quarter of another, and four round trips. A healthy peer has
+    /// answered a ping by then.
     [[nodiscard]] bool is_silent() const noexcept;
 
     /// True if the kernel has not taken all frames yet.
@@ -174,6 +212,12 @@ private:
     [[nodiscard]] net::task<> watch(session_receiver& receiver);
     [[nodiscard]] net::task<> enforce_close_timeout();
 
+    /// The two halves of a move: ending the output on the relayed connection, and following the peer's `moved` frame.
+    [[nodiscard]] net::task<> move_output();
+    [[nodiscard]] net::task<> move_input();
+    void close_relayed_connection() noexcept;
+
+    [[nodiscard]] compression_choice first_choice() const;
     void update_choice();
     void send_ping(bool is_probe);
     void receive_pong(std::uint64_t token);
@@ -191,15 +235,30 @@ private:
     [[nodiscard]] std::optional<codec::received_frame> reassemble(const codec::received_frame& frame);
     [[nodiscard]] codec::received_frame expand(const codec::received_frame& frame);
     void handle(session_receiver& receiver, const codec::received_frame& frame);
+    void handle_own(session_receiver& receiver, const codec::received_frame& frame);
     [[noreturn]] void throw_end() const;
 
     net::loop& loop_;
     session_id id_;
     frame_stream frames_;
     session_peer peer_;
-    handshake::side side_;
-    std::string address_;
+    link_route route_;
     const session_options& options_;
+    route_observer* observer_;
+
+    /// During a move, the connection that is not being read: first the direct one, and then the relayed one.
+    std::optional<frame_stream> other_;
+    /// A connection of `frames_` or `other_`.
+    transport* output_ = &frames_.connection();
+    /// The direct connection, from move_to() until it becomes `output_`.
+    transport* next_output_ = nullptr;
+    bool reads_from_relay_ = route_.relay != 0;
+    /// Set by move_to().
+    net::event has_direct_;
+    /// The time of the latest step of the move; empty before move_to().
+    std::optional<net::monotonic_time> moved_at_;
+    /// The traffic of the relayed connection, once that is closed.
+    traffic relayed_;
 
     struct queue {
         std::deque<codec::frame> frames;

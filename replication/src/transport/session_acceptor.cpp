@@ -14,7 +14,8 @@
 namespace phoenix::replication {
 
 void session_acceptor::listen(const net::endpoint& local) {
-    listeners_.emplace_back(state_.loop, local, state_.options.stream);
+    state_.address.add_listener(
+        listeners_.emplace_back(state_.loop, local, state_.options.stream).local_endpoint());
 }
 
 std::vector<net::endpoint> session_acceptor::local_endpoints() const {
@@ -49,14 +50,9 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     ++state_.counters.accepted;
     const std::string address = connection->peer_address();
     frame_stream frames(std::move(connection), state_.who.frames);
-    frames.set_recorder(state_.recorder, address);
-    const handshaker::admission admit = [this](const crdt::replica_id& peer) {
-        return state_.sessions.check(peer, handshake::side::acceptor);
-    };
-    greeting met = co_await handshaker_.greet(frames, handshake::side::acceptor, 0, admit);
-    if (met.welcomed) {
-        met.refusal = host_.start(std::move(frames), *met.welcomed, handshake::side::acceptor, address);
-    } else if (!met.refusal) {
+    const link_route route{handshake::side::acceptor, address};
+    const greeting met = co_await host_.open(frames, route, 0);
+    if (met.failure && !met.refusal) {
         log_failure(met, frames.connection(), address);
     }
     if (met.refusal) {

@@ -1,6 +1,6 @@
 // Listens, and opens sessions on accepted connections. Refusals are logged, and listed in mesh_state::refusals.
 //
-//   session_acceptor acceptor(state, handshaker, host);
+//   session_acceptor acceptor(state, host);
 //   acceptor.listen(endpoint);                         // throws if the address is not available
 //   acceptor.run_in(children);
 //
@@ -26,8 +26,7 @@ namespace phoenix::replication {
 class session_acceptor {
 public:
     /// All arguments must outlive this object.
-    session_acceptor(mesh_state& state, handshaker& handshakes, session_host& host) noexcept
-        : state_(state), handshaker_(handshakes), host_(host) {}
+    session_acceptor(mesh_state& state, session_host& host) noexcept : state_(state), host_(host) {}
 
     session_acceptor(const session_acceptor&) = delete;
     session_acceptor& operator=(const session_acceptor&) = delete;
@@ -48,7 +47,6 @@ private:
     void record_refusal(const greeting& met, const std::string& address);
 
     mesh_state& state_;
-    handshaker& handshaker_;
     session_host& host_;
     std::vector<transport_listener> listeners_;
 };

@@ -3,8 +3,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/stream.hpp>
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "transport/session_constants.hpp"
 
@@ -27,6 +29,21 @@ namespace {
     const auto error = failure_as<std::system_error>(end);
     return error && error->code().category() == net::tls_category() &&
            error->code() != net::tls_errc::truncated;
+}
+
+/// Returns no endpoint if the connection has failed already.
+[[nodiscard]] net::endpoint local_end_of(frame_stream& frames) {
+    try {
+        return frames.connection().plain_socket()->local_endpoint();
+    } catch (const std::system_error&) {
+        return {};
+    }
+}
+
+[[nodiscard]] std::string describe_session(const session& which) {
+    return fmt::format("session with node {}{} at {}", to_string(which.peer().replica),
+                       which.relay() != 0 ? fmt::format(" through node {}", which.relay()) : "",
+                       which.address());
 }
 
 } // namespace
@@ -55,13 +72,78 @@ private:
     std::unique_ptr<session> talk_;
 };
 
+net::task<greeting> session_host::open(frame_stream& frames, link_route route, std::size_t secret) {
+    std::optional<crdt::replica_id> claim;
+    const scope_exit release([&] {
+        if (claim) {
+            claimed_.erase(*claim);
+        }
+    });
+    std::uint64_t movable = 0;
+    const handshaker::admission admit = [&](const crdt::replica_id& peer) {
+        std::optional<handshake_refused> refusal = state_.sessions.check(peer, route);
+        const session* const present = state_.sessions.find(peer);
+        // A silent relay might never deliver the rest of its data.
+        if (route.relay == 0 && present != nullptr && present->relay() != 0 && !present->is_silent()) {
+            movable = present->peer().session_number;
+        }
+        if (refusal || route.relay != 0 || (route.side == handshake::side::acceptor && movable == 0)) {
+            return refusal;
+        }
+        if (claimed_.insert(peer).second) {
+            claim = peer;
+        } else {
+            refusal.emplace(close_reason::replaced,
+                            fmt::format("node {} is opening a session with node {} on another connection",
+                                        state_.who.self.node, peer.node));
+        }
+        return refusal;
+    };
+    const std::function<std::uint64_t()> movable_session = [&movable] {
+        return movable;
+    };
+    const net::endpoint local = state_.address.is_undecided() ? local_end_of(frames) : net::endpoint();
+    frames.set_recorder(state_.recorder, route.address);
+    greeting met = co_await handshaker_.greet(frames, route.side, secret, admit, movable_session);
+    if (met.welcomed) {
+        if (!met.welcomed->is_admin_client() && state_.address.learn(local)) {
+            state_.handler.targets_changed();
+        }
+        met.refusal = met.welcomed->moved_session != 0 ? move(std::move(frames), *met.welcomed, route)
+                                                       : start(std::move(frames), *met.welcomed, route);
+    }
+    co_return met;
+}
+
+std::optional<handshake_refused> session_host::move(frame_stream frames, const session_peer& peer,
+                                                    const link_route& route) {
+    session* const present = state_.sessions.find(peer.replica);
+    std::optional<handshake_refused> refusal = state_.sessions.check(peer.replica, route);
+    if (present == nullptr || present->peer().session_number != peer.moved_session || present->is_ending()) {
+        refusal.emplace(close_reason::replaced, "the relayed session has ended during its move");
+    }
+    if (refusal) {
+        static_cast<void>(frames.try_write(refusal->bye()));
+        return refusal;
+    }
+    state_.loop.log(
+        net::log_level::info, session_component, "link_direct",
+        fmt::format("the session with node {} moves from its relay, node {}, to {}", to_string(peer.replica),
+                    present->relay(), route.address),
+        {{"node", state_.who.self.node}, {"peer", peer.replica.node}, {"address", route.address}});
+    present->move_to(std::move(frames), route);
+    state_.refusals.erase(peer.replica.node);
+    state_.handler.targets_changed();
+    return std::nullopt;
+}
+
 std::optional<handshake_refused> session_host::start(frame_stream frames, const session_peer& peer,
-                                                     handshake::side side, const std::string& address) {
+                                                     const link_route& route) {
     PHOENIX_ASSERT(children_ != nullptr, "sessions start while the mesh runs");
     owned_session talk(*this,
                        std::make_unique<session>(state_.loop, session_id{++sessions_made_}, std::move(frames),
-                                                 peer, side, address, state_.options));
-    std::optional<handshake_refused> refusal = admit(*talk);
+                                                 peer, route, state_.options, observer_));
+    std::optional<handshake_refused> refusal = admit(*talk, route);
     if (refusal) {
         talk->end(*refusal);
     }
@@ -69,10 +151,10 @@ std::optional<handshake_refused> session_host::start(frame_stream frames, const 
     return refusal;
 }
 
-std::optional<handshake_refused> session_host::admit(session& added) {
+std::optional<handshake_refused> session_host::admit(session& added, const link_route& route) {
     const crdt::replica_id& peer = added.peer().replica;
     // The handshake made the same check, but another connection may have become a session since.
-    if (std::optional<handshake_refused> refusal = state_.sessions.check(peer, added.side())) {
+    if (std::optional<handshake_refused> refusal = state_.sessions.check(peer, route)) {
         return refusal;
     }
     try {
@@ -96,12 +178,13 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_admin_client() ? net::log_level::debug : net::log_level::info,
                     session_component, "link_up",
-                    fmt::format("session with node {} at {}{}", to_string(peer), added.address(),
-                                added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
+                    describe_session(added) +
+                        (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
                     {{"node", state_.who.self.node},
                      {"peer", peer.node},
                      {"incarnation", peer.incarnation},
                      {"address", added.address()},
+                     {"relay", added.relay()},
                      {"dialled", added.side() == handshake::side::dialer}});
     return std::nullopt;
 }
@@ -135,8 +218,7 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
 }
 
 void session_host::log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const {
-    const std::string who =
-        fmt::format("session with node {} at {}", to_string(gone.peer().replica), gone.address());
+    const std::string who = describe_session(gone);
     const std::string why = net::message_of(end);
     if (!was_admitted) {
         state_.loop.log(net::log_level::debug, session_component, "link_duplicate",
@@ -180,9 +262,11 @@ void session_host::close_all(close_reason reason, const std::string& text) {
 }
 
 void session_host::cut(node_id node) {
-    while (session* const current = state_.sessions.find(node)) {
-        close(*current, close_reason::cut,
-              fmt::format("node {} was told to have no link to node {}", state_.who.self.node, node));
+    for (session* const each : state_.sessions.all()) {
+        if ((each->relay() != 0 ? each->relay() : each->peer().replica.node) == node) {
+            close(*each, close_reason::cut,
+                  fmt::format("node {} was told to have no link to node {}", state_.who.self.node, node));
+        }
     }
     state_.sessions.set_cut(node, true);
 }

@@ -1,8 +1,8 @@
 // Runs the sessions of a node, and calls the mesh_handler when one begins or ends.
 //
-//   session_host host(state);
+//   session_host host(state, handshakes);
 //   host.run_in(children);
-//   const auto refusal = host.start(std::move(frames), peer, side, address);
+//   const greeting met = co_await host.open(frames, route, 0);
 //
 // Use only on the loop's thread.
 #pragma once
@@ -13,7 +13,7 @@
 #include <phoenix/replication/detail/close_reason.hpp>
 
 #include "transport/frame_stream.hpp"
-#include "transport/handshake.hpp"
+#include "transport/handshaker.hpp"
 #include "transport/mesh_state.hpp"
 #include "transport/session.hpp"
 
@@ -22,34 +22,45 @@
 #include <cstdint>
 #include <exception>
 #include <optional>
+#include <set>
 #include <string>
 
 namespace phoenix::replication {
 
 class session_host {
 public:
-    explicit session_host(mesh_state& state) noexcept : state_(state) {}
+    session_host(mesh_state& state, handshaker& handshakes) noexcept
+        : state_(state), handshaker_(handshakes) {}
 
     session_host(const session_host&) = delete;
     session_host& operator=(const session_host&) = delete;
 
-    /// Sets the scope in which sessions run. Call once, before start().
-    void run_in(net::scope& children) noexcept { children_ = &children; }
+    /// Sets the scope in which sessions run, and their observer. Call once, before open().
+    void run_in(net::scope& children, route_observer& observer) noexcept {
+        children_ = &children;
+        observer_ = &observer;
+    }
 
-    /// Starts a session after a complete handshake. If the peer is refused, sends and returns the reason.
-    [[nodiscard]] std::optional<handshake_refused> start(frame_stream frames, const session_peer& peer,
-                                                         handshake::side side, const std::string& address);
+    /// Runs the handshake on a new socket. If the peer is admitted, takes `frames` for a new session, or for the relayed
+    /// one that moves to it. See handshaker::greet().
+    [[nodiscard]] net::task<greeting> open(frame_stream& frames, link_route route, std::size_t secret);
 
     void close(session& which, close_reason reason, const std::string& text);
 
     void close_all(close_reason reason, const std::string& text);
 
+    /// Ends the sessions that use the direct link to a node, and refuses new ones.
     void cut(node_id node);
 
 private:
     class owned_session;
 
-    [[nodiscard]] std::optional<handshake_refused> admit(session& added);
+    /// These two send and return the reason if the peer is refused.
+    [[nodiscard]] std::optional<handshake_refused> start(frame_stream frames, const session_peer& peer,
+                                                         const link_route& route);
+    [[nodiscard]] std::optional<handshake_refused> move(frame_stream frames, const session_peer& peer,
+                                                        const link_route& route);
+    [[nodiscard]] std::optional<handshake_refused> admit(session& added, const link_route& route);
     [[nodiscard]] net::task<> run(owned_session talk, bool is_admitted);
     void retire(session& gone, const std::string& why, std::optional<close_reason> reason = std::nullopt);
     void log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const;
@@ -64,10 +75,15 @@ private:
     };
 
     mesh_state& state_;
+    handshaker& handshaker_;
+    /// The processes with which a direct connection is past its check, if it was dialled or would move a session. Other
+    /// such connections are refused, since the two ends could otherwise choose different ones.
+    std::set<crdt::replica_id> claimed_;
     /// A ring buffer of the most recently ended sessions.
     std::array<ended_session, 64> ended_{};
     std::size_t next_ended_ = 0;
     net::scope* children_ = nullptr;
+    route_observer* observer_ = nullptr;
     std::uint64_t sessions_made_ = 0;
 };
 

@@ -1,6 +1,5 @@
 #include "transport/session_opener.hpp"
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
@@ -32,41 +31,10 @@ namespace {
 
 } // namespace
 
-/// Reserves a peer process for one dialled connection: no other dialled connection can open a session with it.
-class session_opener::claim {
-public:
-    explicit claim(session_opener& owner) noexcept : owner_(owner) {}
-
-    claim(const claim&) = delete;
-    claim& operator=(const claim&) = delete;
-
-    ~claim() {
-        if (process_) {
-            owner_.claimed_.erase(*process_);
-        }
-    }
-
-    /// Returns a refusal if another connection has claimed the process.
-    [[nodiscard]] std::optional<handshake_refused> take(const crdt::replica_id& process) {
-        PHOENIX_ASSERT(!process_, "a connection claims one process", process.node, process.incarnation);
-        if (!owner_.claimed_.insert(process).second) {
-            return handshake_refused(
-                close_reason::replaced,
-                fmt::format("node {} is opening a session with node {} on another connection",
-                            owner_.state_.who.self.node, process.node));
-        }
-        process_ = process;
-        return std::nullopt;
-    }
-
-private:
-    session_opener& owner_;
-    std::optional<crdt::replica_id> process_;
-};
-
-net::task<dial_result> session_opener::connect(net::endpoint where, net::nanoseconds deadline) {
+net::task<dial_result> session_opener::connect(net::endpoint where, net::nanoseconds deadline,
+                                               node_id expected) {
     for (std::size_t secret = 0;; ++secret) {
-        const dial_result result = co_await connect_with(where, deadline, secret);
+        const dial_result result = co_await connect_with(where, deadline, expected, secret);
         // While the cluster rotates its secret, the peer may have a different one, so all fallbacks are tried in turn.
         if (result.refusal != close_reason::wrong_proof || secret == state_.who.secret_fallbacks.size()) {
             co_return result;
@@ -75,7 +43,7 @@ net::task<dial_result> session_opener::connect(net::endpoint where, net::nanosec
 }
 
 net::task<dial_result> session_opener::connect_with(net::endpoint where, net::nanoseconds deadline,
-                                                    std::size_t secret) {
+                                                    node_id expected, std::size_t secret) {
     std::unique_ptr<transport> connection;
     net::endpoint source;
     try {
@@ -91,36 +59,28 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, net::na
     }
     ++state_.counters.dialled;
     frame_stream frames(std::move(connection), state_.who.frames);
-    frames.set_recorder(state_.recorder, where.to_string());
-    dial_result result = co_await open(std::move(frames), where, secret);
+    const link_route route{handshake::side::dialer, where.to_string(), expected};
+    const greeting met = co_await host_.open(frames, route, secret);
+    dial_result result = conclude(met, route);
     result.is_local = result.is_self && acceptor_.is_local(source, where);
     co_return result;
 }
 
-net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint where, std::size_t secret) {
-    claim own(*this);
-    const handshaker::admission admit = [this, &own](const crdt::replica_id& peer) {
-        std::optional<handshake_refused> refusal = state_.sessions.check(peer, handshake::side::dialer);
-        return refusal ? refusal : own.take(peer);
-    };
-    greeting met = co_await handshaker_.greet(frames, handshake::side::dialer, secret, admit);
-    if (met.welcomed) {
-        met.refusal =
-            host_.start(std::move(frames), *met.welcomed, handshake::side::dialer, where.to_string());
-    }
+dial_result session_opener::conclude(const greeting& met, const link_route& route) {
     if (met.refusal) {
         state_.check_fenced(*met.refusal);
     }
-    if (met.is_mismatch) {
-        state_.handler.mismatched(met, where.to_string());
+    // A member's former address may belong to another cluster by now.
+    if (met.is_mismatch && route.expected == 0) {
+        state_.handler.mismatched(met, route.address);
     }
     dial_result result;
     result.is_self = met.is_self;
     if (met.is_proven) {
         result.peer = met.peer;
     }
-    if (result.is_self || state_.sessions.find(result.peer) != nullptr) {
-        co_return result;
+    if (result.is_self || (state_.sessions.has_direct(result.peer) && route.expected == 0)) {
+        return result;
     }
     if (met.refusal) {
         result.refusal = met.refusal->reason();
@@ -132,7 +92,7 @@ net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint w
     if (!result.failure.empty() && !result.is_duplicate) {
         ++state_.counters.refused;
     }
-    co_return result;
+    return result;
 }
 
 } // namespace phoenix::replication

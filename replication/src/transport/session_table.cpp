@@ -24,8 +24,8 @@ namespace {
 void add_session(link_totals& totals, const session& added) noexcept {
     const compression_figures packing = added.packing();
     ++totals.sessions;
-    totals.received_bytes += added.connection().received_bytes();
-    totals.sent_bytes += added.connection().sent_bytes();
+    totals.received_bytes += added.own_traffic().received_bytes;
+    totals.sent_bytes += added.own_traffic().sent_bytes;
     totals.raw_bytes += packing.raw_bytes;
     totals.compressed_bytes += packing.compressed_bytes;
     totals.compression_time += packing.time;
@@ -53,10 +53,16 @@ std::vector<session*> session_table::all() const {
 }
 
 std::optional<handshake_refused> session_table::check(const crdt::replica_id& peer,
-                                                      handshake::side side) const {
-    if (is_cut(peer.node)) {
-        return handshake_refused(
-            close_reason::cut, fmt::format("node {} was told to have no link to node {}", self_, peer.node));
+                                                      const link_route& route) const {
+    const handshake::side side = route.side;
+    if (route.expected != 0 && route.expected != peer.node) {
+        return handshake_refused(close_reason::replaced,
+                                 fmt::format("node {} expected node {} at {}, found node {}", self_,
+                                             route.expected, route.address, peer.node));
+    }
+    if (const node_id next = route.relay != 0 ? route.relay : peer.node; is_cut(next)) {
+        return handshake_refused(close_reason::cut,
+                                 fmt::format("node {} was told to have no link to node {}", self_, next));
     }
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
@@ -72,10 +78,18 @@ std::optional<handshake_refused> session_table::check(const crdt::replica_id& pe
                         "node_options::clients.clients_max",
                         self_, clients_max_));
     }
-    if (present == nullptr) {
+    const bool is_relayed = route.relay != 0;
+    if (present == nullptr || (is_relayed ? present->is_silent() : present->relay() != 0)) {
         return std::nullopt;
     }
-    if (side == handshake::side::dialer && present->side() == handshake::side::dialer) {
+    const bool is_detour = is_relayed && present->relay() == 0;
+    if (is_detour && side == handshake::side::acceptor) {
+        // The direct link may have failed in one direction only.
+        return std::nullopt;
+    }
+    // The rule of the lower id is only for seed addresses, and must not undo a move.
+    const bool is_redundant = is_detour || (!is_relayed && (route.expected != 0 || present->has_moved()));
+    if (side == handshake::side::dialer && (present->side() == handshake::side::dialer || is_redundant)) {
         return handshake_refused(close_reason::replaced,
                                  fmt::format("node {} already has a session with node {}", self_, peer.node));
     }
@@ -106,7 +120,8 @@ void session_table::check_invariants() const {
     for (const auto& [process, each] : sessions_) {
         PHOENIX_ASSERT(each->peer().replica == process, "the table lists each session under its peer",
                        process.node, each->peer().replica.node);
-        PHOENIX_ASSERT(!is_cut(process.node), "a node whose link is cut has no session", process.node, self_);
+        PHOENIX_ASSERT(!is_cut(each->relay() != 0 ? each->relay() : process.node),
+                       "no session uses a link that is cut", process.node, self_);
     }
 }
 
@@ -181,7 +196,7 @@ net::task<> session_table::while_only_route(crdt::replica_id peer, std::string a
     known.address = address;
     while (!known.has_second_route) {
         const session* const present = find(peer);
-        if (present == nullptr || present->side() != handshake::side::dialer) {
+        if (!has_direct(peer) || present->side() != handshake::side::dialer) {
             break;
         }
         if (present->address() == address) {
@@ -193,8 +208,19 @@ net::task<> session_table::while_only_route(crdt::replica_id peer, std::string a
     }
 }
 
+bool session_table::has_direct(const crdt::replica_id& process) const noexcept {
+    const session* const present = find(process);
+    return present != nullptr && present->relay() == 0;
+}
+
+void session_table::notify(node_id node) noexcept {
+    if (const auto found = nodes_.find(node); found != nodes_.end()) {
+        found->second.notify();
+    }
+}
+
 net::task<> session_table::until_missing(crdt::replica_id peer) {
-    while (find(peer) != nullptr || is_cut(peer.node)) {
+    while (has_direct(peer) || is_cut(peer.node)) {
         const auto woken = co_await net::as_result(nodes_[peer.node].changed.wait());
         if (!woken) {
             co_return co_await net::detail::fail_with(net::detail::failure_of(woken));

@@ -1,14 +1,17 @@
 // The sessions of a node, at most one per remote process, and the rules for a second connection to a process.
 //
 //   session_table sessions(self, clients_max);
-//   if (sessions.check(peer, side)) { ... }         // a connection to `peer` must not become a session
+//   if (sessions.check(peer, route)) { ... }         // a connection to `peer` must not become a session
 //   sessions.insert(opened);
 //   co_await sessions.until_missing(peer);           // until that session has ended
 //
 // If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. A node that
 // dials the same process at two addresses refuses the second connection itself. So if a second handshake from the same
 // dialer succeeds, the dialer must have lost the first connection, and the acceptor keeps the new one. If several
-// processes have the same node id, each of them has a session of its own. Use only on the loop's thread.
+// processes have the same node id, each of them has a session of its own.
+//
+// A direct connection takes the place of a relayed session. A relayed connection replaces only a session that its dialer
+// has lost, or finds silent. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -29,6 +32,7 @@
 namespace phoenix::replication {
 
 class session;
+struct link_route;
 
 class session_table {
 public:
@@ -67,9 +71,9 @@ public:
     /// True if while_only_route() has recorded more than one address for the latest process of this node.
     [[nodiscard]] bool has_several_addresses(node_id node) const noexcept;
 
-    /// Returns a refusal if a connection to `peer` must not become a session. `side` is this node's side.
+    /// Returns a refusal if a connection to `peer` must not become a session.
     [[nodiscard]] std::optional<handshake_refused> check(const crdt::replica_id& peer,
-                                                         handshake::side side) const;
+                                                         const link_route& route) const;
 
     /// Precondition: check() returns nothing, and there is no session with that process.
     void insert(session& added);
@@ -85,15 +89,22 @@ public:
     /// Returns the reason why the last session with a node ended; empty if no session has ended.
     [[nodiscard]] std::string last_end(node_id node) const;
 
-    /// Cuts or restores the link to a node. While the link is cut, check() refuses connections and until_missing()
-    /// waits. Precondition for cutting: there is no session with the node.
+    /// Cuts or restores the direct link to a node. While it is cut, check() refuses connections to that node and through
+    /// it, and until_missing() waits. Precondition for cutting: no session uses that link.
     void set_cut(node_id node, bool is_cut);
     [[nodiscard]] bool is_cut(node_id node) const noexcept;
 
     /// Returns how often set_cut() has restored the link to `node`.
     [[nodiscard]] std::uint64_t heals(node_id node) const noexcept;
 
-    /// Waits until there is no session with the process and the link to its node is not cut.
+    [[nodiscard]] bool has_direct(const crdt::replica_id& process) const noexcept;
+
+    /// Waits until a session with the node ends, its link is cut or restored, or notify() is called.
+    [[nodiscard]] net::event::awaiter until_changed(node_id node) { return nodes_[node].changed.wait(); }
+
+    void notify(node_id node) noexcept;
+
+    /// Waits until there is no direct session with the process and the link to its node is not cut.
     [[nodiscard]] net::task<> until_missing(crdt::replica_id peer);
 
     /// Records that `address` has led to `peer`. Then waits as long as the session with `peer` uses a connection that
@@ -126,7 +137,7 @@ private:
 
     const node_id self_;
     const std::size_t clients_max_;
-    /// Contains no session with a node whose link is cut.
+    /// Contains no session that uses a link that is cut.
     std::map<crdt::replica_id, session*> sessions_;
     std::map<node_id, known_node> nodes_;
     std::size_t peers_ = 0;

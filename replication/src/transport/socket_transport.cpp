@@ -131,6 +131,21 @@ private:
 
 } // namespace
 
+net::task<std::string> peek_opening(net::stream* socket) {
+    std::string first;
+    while (first.size() < opening_bytes) {
+        const std::span<const std::byte> data = co_await socket->read_some();
+        if (data.empty()) {
+            break;
+        }
+        first.append(reinterpret_cast<const char*>(data.data()), data.size());
+    }
+    if (!first.empty()) {
+        socket->put_back(std::as_bytes(std::span(first)));
+    }
+    co_return first;
+}
+
 bool is_tls_opening(std::span<const std::byte> first) noexcept {
     // A record of the type `handshake`, version 3.x, with a ClientHello. In a `hello` frame, byte 5 is the lane: 0.
     return first.size() >= opening_bytes && first[0] == std::byte{22} && first[1] == std::byte{3} &&
@@ -151,9 +166,13 @@ std::optional<transport_progress> kernel_progress_of(const net::stream& socket) 
                               .round_trip = std::chrono::microseconds(found.round_trip_us)};
 }
 
+std::unique_ptr<transport> make_transport(net::stream connected) {
+    return std::make_unique<socket_transport>(std::move(connected));
+}
+
 net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer, net::stream_options options) {
     net::stream connected = co_await net::connect(peer, options);
-    co_return std::make_unique<socket_transport>(std::move(connected));
+    co_return make_transport(std::move(connected));
 }
 
 transport_listener::transport_listener(net::loop& owner, const net::endpoint& local,
@@ -162,7 +181,7 @@ transport_listener::transport_listener(net::loop& owner, const net::endpoint& lo
 
 net::task<> transport_listener::serve(handler accepted) {
     const auto wrapped = [&accepted](net::stream connected) {
-        return accepted(std::make_unique<socket_transport>(std::move(connected)));
+        return accepted(make_transport(std::move(connected)));
     };
     co_await net::serve(listener_, wrapped);
 }

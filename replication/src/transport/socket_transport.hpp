@@ -21,17 +21,23 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 
 namespace phoenix::replication {
 
-/// The number of bytes that tell whether a dialer uses TLS.
+/// The number of bytes that tell whether a dialer uses TLS, or wants a relay.
 inline constexpr std::size_t opening_bytes = 6;
+
+/// Waits for the first `opening_bytes` from a dialer, or for the end of the stream. The bytes stay in the socket.
+[[nodiscard]] net::task<std::string> peek_opening(net::stream* socket);
 
 /// True if the first bytes of a connection are those of a TLS client. False if there are too few of them.
 [[nodiscard]] bool is_tls_opening(std::span<const std::byte> first) noexcept;
 
 /// Returns all figures but `written_bytes` and `write_time`; nothing for simulated streams and Unix sockets.
 [[nodiscard]] std::optional<transport_progress> kernel_progress_of(const net::stream& socket) noexcept;
+
+[[nodiscard]] std::unique_ptr<transport> make_transport(net::stream connected);
 
 /// Connects to one address. Throws std::system_error as net::connect does.
 [[nodiscard]] net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer,

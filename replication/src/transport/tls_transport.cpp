@@ -9,7 +9,6 @@
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <vector>
 
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
@@ -22,21 +21,6 @@ namespace {
 constexpr net::nanoseconds verification_interval = std::chrono::minutes(1);
 
 } // namespace
-
-net::task<bool> begins_with_tls(net::stream* socket) {
-    std::vector<std::byte> first;
-    while (first.size() < opening_bytes) {
-        const std::span<const std::byte> data = co_await socket->read_some();
-        if (data.empty()) {
-            break;
-        }
-        first.insert(first.end(), data.begin(), data.end());
-    }
-    if (!first.empty()) {
-        socket->put_back(first);
-    }
-    co_return is_tls_opening(first);
-}
 
 net::task<std::unique_ptr<transport>> tls_transport::start(net::stream socket, const link_credentials* own,
                                                            bool is_dialer) {

@@ -1,6 +1,5 @@
 // A transport over TLS, with a certificate on each side.
 //
-//   const bool uses_tls = co_await begins_with_tls(&socket);                  // as the acceptor
 //   std::unique_ptr<transport> peer = co_await tls_transport::start(std::move(socket), &credentials, false);
 //
 // The transport checks that a trusted authority has certified the peer. The handshake of the session then checks that
@@ -23,9 +22,6 @@
 #include <string>
 
 namespace phoenix::replication {
-
-/// Waits for the first bytes from a dialer, and returns true if they begin a TLS handshake. They stay in the socket.
-[[nodiscard]] net::task<bool> begins_with_tls(net::stream* socket);
 
 class tls_transport final : public transport {
 public:

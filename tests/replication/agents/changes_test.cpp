@@ -166,7 +166,7 @@ struct listed_lab : state_lab<second_release> {
     explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
         for (node_id id = 1; id <= nodes; ++id) {
             at(id).options.members = {};
-            at(id).options.raft_members = member_options{.address = at(id).address()};
+            at(id).options.raft_members.emplace();
         }
         propagate();
         BOOST_TEST_REQUIRE(await(1, node(1).admin().members()->bootstrap()).is_ok());
@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
     for (node_id id = 1; id <= 6; ++id) {
         lab.at(id).options.members = {};
         lab.at(id).options.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
-        lab.at(id).options.raft_members = member_options{.address = lab.at(id).address()};
+        lab.at(id).options.raft_members.emplace();
     }
     lab.propagate();
     BOOST_TEST_REQUIRE(lab.await(2, lab.node(2).admin().members()->bootstrap()).is_ok());
@@ -232,7 +232,7 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
     lab.at(1).options.life.starts_leniently = true;
     for (node_id id = 1; id <= 4; ++id) {
         lab.at(id).options.members = {};
-        lab.at(id).options.raft_members = member_options{.address = lab.at(id).address()};
+        lab.at(id).options.raft_members.emplace();
         lab.at(id).options.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
     }

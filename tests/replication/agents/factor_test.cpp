@@ -84,7 +84,7 @@ struct factor_lab : testing::state_lab<worker> {
     explicit factor_lab(bool has_fixed_members = true) : state_lab(5) {
         for (node_id id = 1; id <= 5 && !has_fixed_members; ++id) {
             at(id).options.members = {};
-            at(id).options.raft_members = member_options{.address = at(id).address()};
+            at(id).options.raft_members.emplace();
             at(id).options.bootstrap_expect = 5;
         }
         has_fixed_members ? bootstrap() : world.run_for(8s);

@@ -260,7 +260,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_disturbs_no_replica_of_another_zone) {
         options.zone = zone;
         options.raft.directory = "/";
         options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
-        options.raft_members = {.address = "10.0.0." + std::to_string(options.id) + ":7000"};
+        options.raft_members.emplace();
         options.bootstrap_expect = 2;
     };
     configure(here.at(1).options, "east");

@@ -21,8 +21,7 @@ void equip(test_node& which, equipment has) {
     options.directory = has == disk_with_data ? "/first-data" : "";
     options.raft = {.directory = has_disk ? "/first" : "", .voters_max = 3};
     if (has != no_service) {
-        options.raft_members = {
-            .address = which.address(), .directory = options.raft.directory, .may_vote = has_disk};
+        options.raft_members = {.directory = options.raft.directory, .may_vote = has_disk};
     }
 }
 

@@ -407,7 +407,7 @@ BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
     }
     for (const std::size_t id : {1, 2, 3}) {
         here[id].options.listen = net::endpoint::any_v4(7001);
-        here[id].options.raft_members->address = here[id].address();
+        here[id].options.address = here[id].address();
         here[id].options.peers = {here[4].address()};
         here.restart(here[id]);
     }
@@ -618,11 +618,14 @@ BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_n
 }
 
 BOOST_AUTO_TEST_CASE(an_address_that_others_cannot_dial_is_refused) {
+    node_options options = testing::test_cluster::options(1);
     for (const char* const address : {"0.0.0.0:7000", "[::]:7000", "10.0.0.1:0", "tea"}) {
-        BOOST_CHECK_THROW(member_options{address}.validate(), std::system_error);
+        options.address = address;
+        BOOST_CHECK_THROW(options.validate(), std::system_error);
         BOOST_CHECK_THROW(check_row({.node = 1, .address = address}), std::system_error);
     }
-    BOOST_CHECK_NO_THROW(member_options{"tea.internal:7000"}.validate());
+    options.address = "tea.internal:7000";
+    BOOST_CHECK_NO_THROW(options.validate());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

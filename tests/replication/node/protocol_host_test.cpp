@@ -77,7 +77,7 @@ struct idle_session {
     idle_session(net::loop& owner, node_id id, std::uint32_t frame_bytes_max = 0)
         : ends(memory_transport::connect(1024)),
           talk(owner, session_id{std::uint64_t{id}}, frame_stream(std::move(ends.first), codec::limits()),
-               peer_with(id, frame_bytes_max), handshake::side::dialer, "memory", options) {}
+               peer_with(id, frame_bytes_max), {handshake::side::dialer, "memory"}, options) {}
 
     session_options options;
     std::pair<std::unique_ptr<transport>, std::unique_ptr<transport>> ends;

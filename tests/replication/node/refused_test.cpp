@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_CASE(no_group_exists_before_all_initial_members_have_the_list_th
     for (test_node& each : here.add_mesh(3)) {
         each.options.directory = "/data";
         each.options.bootstrap_expect = 3;
-        each.options.raft_members = {.address = each.address()};
+        each.options.raft_members.emplace();
         each.on_start = [](node& self) {
             static_cast<void>(self.open_kv("map"));
         };

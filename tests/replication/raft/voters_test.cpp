@@ -34,7 +34,7 @@ struct voter_lab : service_lab {
             options.peers.resize(3);
             options.links.silence_max = session_options().silence_max;
             options.raft.voters_max = voters_max;
-            options.raft_members = {.address = at(id).address(), .directory = "/"};
+            options.raft_members = {.directory = "/"};
         }
         for (node_id id = 1; id <= started; ++id) {
             restart(id, disk_image());

@@ -62,7 +62,7 @@ public:
         who.compression_window_bytes = options.compression_window_bytes;
         talk_ =
             std::make_unique<session>(owner, session_id{1}, frame_stream(std::move(near), codec::limits()),
-                                      who, side, "memory", options_);
+                                      who, link_route{side, "memory"}, options_);
         running_.spawn(run());
     }
 

@@ -85,7 +85,7 @@ struct members_status {
 
 /// A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
 ///
-///   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
+///   options.raft_members.emplace();                         // options.peers: the address of any member
 ///   options.bootstrap_expect = 3;                           // or call node.admin().bootstrap() on the first node
 ///   replication::node node(loop, types, options);
 ///   const auto left = co_await node.admin().members()->leave();
@@ -103,7 +103,8 @@ public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
     /// Called only by the node: see node_admin::members().
-    member_service(net::loop& owner, const member_options& options, raft::raft_service& groups);
+    member_service(net::loop& owner, const member_options& options, std::string address,
+                   raft::raft_service& groups);
     ~member_service() override;
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a

@@ -192,8 +192,6 @@ struct retention_options {
 
 /// The member list on which the nodes agree (docs/operating/membership.md).
 struct member_options {
-    /// The address at which the other members dial this node, as "HOST:PORT". Empty if they cannot dial it.
-    std::string address = {};
     /// An existing directory for the file `members`, which holds the latest list. By default, it is that of the node,
     /// or else that of its Raft groups. Without any directory, the node gets the list from its peers after each start.
     std::string directory = {};
@@ -202,9 +200,6 @@ struct member_options {
     std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
     /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk.
     bool may_vote = true;
-
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
 };
 
 namespace raft {
@@ -345,6 +340,10 @@ struct node_options {
     std::vector<std::string> secret_fallbacks = {};
     /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
     listen_addresses listen = {};
+    /// The address at which the other members dial this node, as "HOST:PORT"; an empty text if they cannot. By default,
+    /// it is the first address in `listen` that other machines can reach, or else the first one. A wildcard stands for
+    /// the interface of the first link. Set this behind address translation, and for `raft_members` with a wildcard.
+    std::optional<std::string> address = {};
     /// Peers that this node dials, each as "HOST:PORT" or as a name with SRV records, "_phoenix._tcp.example.org". All
     /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.

@@ -376,7 +376,8 @@ struct target_status {
     node_id node = 0;
     /// True if the address leads to the dialling node itself.
     bool is_self = false;
-    /// True if the process that answered the last attempt has a session with this node, whichever side dialled.
+    /// True if the process that answered the last attempt has a session with this node, whichever side dialled. Also
+    /// true if the member at this address is linked through a relay.
     bool is_linked = false;
     /// True if there is no link to this address, but its node is presumably reached over the other IP version. Two
     /// conditions must hold: the name has at least as many addresses of the other version as of this one, and each
@@ -425,6 +426,8 @@ struct mesh_counters {
     std::uint64_t refused = 0;
     /// Connections that were closed during their handshake, to make room for others.
     std::uint64_t evicted = 0;
+    /// The number of links between other members that this node carries at present.
+    std::uint64_t relaying = 0;
     /// Total traffic of the sessions that have ended, in bytes. If a new session with the same peer continues the
     /// counters of an ended one, the bytes of the ended session are subtracted from these totals.
     std::uint64_t ended_received_bytes = 0;

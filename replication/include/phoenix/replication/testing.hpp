@@ -15,7 +15,8 @@ class node;
 
 namespace phoenix::replication::testing {
 
-/// Simulates a partition: `local` ends its link to `peer`, and refuses new ones until heal().
+/// Simulates a broken link: `local` ends its direct connections to `peer`, and refuses new ones until heal(). The two
+/// then use a relay, if they have a common neighbour. For a partition, cut all links between its sides.
 void cut(node& local, node_id peer);
 
 /// Undoes cut().

@@ -128,7 +128,7 @@ public:
             options.bootstrap_expect = count;
             options.bootstrap_delay = 0s;
             if (seed % 2 == 0 && count > 1) {
-                options.raft_members = {.address = address_of(options.id)};
+                options.raft_members.emplace();
             }
             options.raft.failure_stops_node = false;
             options.life.handover_max = 200ms;
@@ -529,7 +529,7 @@ BOOST_AUTO_TEST_CASE(a_node_follows_the_members_after_only_its_list_was_deleted)
     lab.world.run_for(5s);
     lab.damage(2, {{"/data/members"}});
     test_node& added = lab.add_dialling({1});
-    added.options.raft_members = {.address = added.address()};
+    added.options.raft_members.emplace();
     added.on_start = [](node& running) {
         static_cast<void>(running.open_keyspace({.name = "lab", .shards = 2, .factor = 3}));
     };

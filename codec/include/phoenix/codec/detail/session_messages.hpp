@@ -1,4 +1,4 @@
-// Messages of a session: hello, proof, welcome, bye, ping, pong and fragment.
+// Messages of a session: hello, proof, welcome, bye, ping, pong, fragment, route and moved.
 //
 //   const frame greeting = encode(hello{.cluster = "tea", .node = 7, .incarnation = now, .nonce = fresh});
 //   const hello theirs = decode<hello>(received, bounds);
@@ -46,6 +46,8 @@ inline constexpr std::uint64_t throttling = 16777216;
 inline constexpr std::uint64_t no_pubsub = 33554432;
 /// The sender wants none of the messages in presence_messages.hpp.
 inline constexpr std::uint64_t no_presence = 67108864;
+/// The sender accepts frames of kind `route`.
+inline constexpr std::uint64_t routing = 134217728;
 
 } // namespace feature
 
