@@ -7,6 +7,7 @@
 
 #include "base/change_signal.hpp"
 #include "base/failure.hpp"
+#include "base/options_check.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/list_keeper.hpp"
 #include "raft/log/record_file.hpp"
