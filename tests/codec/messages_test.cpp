@@ -210,14 +210,14 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::clock_probe) == 29);
     BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 132);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 134);
-    BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 144);
+    BOOST_TEST(static_cast<int>(frame_kind::presence_heartbeat) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 11);
     BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 30);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 35);
-    BOOST_TEST(named == 54);
+    BOOST_TEST(named == 53);
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_optional_kinds_are_free) {

@@ -1,6 +1,6 @@
-// 3 to 6 nodes in a random topology add, update and remove presence entries. Some runs begin with all kinds of faults,
-// or with a long partition. Then come outages of less than 3 s, during which no entry may disappear. At last an owner
-// dies or stops, and its entries must disappear in time.
+// 3 to 5 nodes add, update and remove presence entries. Some runs begin with all kinds of faults, or with a long
+// partition. Then come outages of less than 3 s, and perhaps a long cut of one link, during which no entry may
+// disappear. At last an owner dies or stops, and its entries must disappear in time.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
@@ -16,7 +16,6 @@
 #include <chrono>
 #include <functional>
 #include <map>
-#include <set>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -53,7 +52,6 @@ struct presence_process {
 };
 
 struct presence_machine : test_node {
-    std::vector<presence_machine*> neighbours;
     bool makes_entries = false;
     /// Valid while the node runs.
     presence_process* process = nullptr;
@@ -74,11 +72,10 @@ struct presence_machine : test_node {
 class presence_cluster {
 public:
     explicit presence_cluster(const net::sim::run_options& options)
-        : random_(options.seed, "presence scenario"), is_full_mesh_(random_.below(3) == 0),
-          has_faults_(random_.below(4) == 0),
+        : random_(options.seed, "presence scenario"), has_faults_(random_.below(4) == 0),
           cluster_(options.seed, options.adjusted(draw_presence_plan(options.seed, has_faults_)),
                    options.journal) {
-        const std::size_t size = random_.between(3, is_full_mesh_ ? 4 : 6);
+        const std::size_t size = random_.between(3, 5);
         for (std::size_t index = 0; index < size; ++index) {
             add_machine(index);
         }
@@ -104,19 +101,21 @@ public:
             work_for(presence_calm_min + up_to(random_.below(2) == 0 ? 0ms : 500ms));
         }
         expect_views("after the outages", 1s);
+        if (random_.below(2) == 0) {
+            long_cut();
+        }
         is_strict_ = false;
         if (!cluster_.has_failed()) {
             end_owner();
         }
         net::sim::outcome found = cluster_.conclude();
-        found.about =
-            std::to_string(cluster_.size()) + " nodes in a " + (is_full_mesh_ ? "full" : "partial") + " mesh";
+        found.about = std::to_string(cluster_.size()) + " nodes";
         found.operations = names_;
         return found;
     }
 
 private:
-    /// Adds a machine, and links it to earlier ones. Either side of a link dials, or both do.
+    /// Adds a machine, and introduces it to some earlier ones. Either side knows the other's address, or both do.
     void add_machine(std::size_t index) {
         presence_machine& made = cluster_.add();
         made.on_start = [this, &made](replication::node&) {
@@ -130,12 +129,10 @@ private:
         made.makes_entries = random_.below(3) == 0;
         const std::size_t parent = random_.below(2) == 0 ? index - 1 : random_.below(index);
         for (std::size_t earlier = 0; earlier < index; ++earlier) {
-            if (!is_full_mesh_ && earlier != parent && random_.below(6) != 0) {
+            if (earlier != parent && random_.below(2) != 0) {
                 continue;
             }
             presence_machine& other = cluster_.nodes()[earlier];
-            made.neighbours.push_back(&other);
-            other.neighbours.push_back(&made);
             const std::uint64_t side = random_.below(3);
             if (side != 0) {
                 made.options.peers.push_back(test_cluster::address_of(other.options.id));
@@ -212,14 +209,14 @@ private:
         presence_machine* const isolated = pattern == 0 ? owner_ : &cluster_.any(random_);
         const bool flaps = pattern == 3 || random_.below(4) == 0;
         for (presence_machine& one : cluster_) {
-            for (presence_machine* const other : one.neighbours) {
-                if (pattern < 2 ? &one != isolated : random_.below(2) == 0) {
+            for (presence_machine& other : cluster_) {
+                if (&other == &one || (pattern < 2 ? &one != isolated : random_.below(2) == 0)) {
                     continue;
                 }
                 const auto kind = static_cast<presence_cut>(std::min<std::uint64_t>(random_.below(6), 3));
                 for (net::nanoseconds from = flaps ? up_to(length) / 2 : 0ns; from < length;) {
                     const net::nanoseconds until = flaps ? std::min(from + up_to(length), length) : length;
-                    schedule_cut(one, *other, kind, from, until);
+                    schedule_cut(one, other, kind, from, until);
                     from = until + 1ms + up_to(300ms);
                 }
             }
@@ -243,6 +240,20 @@ private:
             world_.after(std::max(from - up_to(100ms), 0ns),
                          [&] { world_.reset_connection(one.machine(), other.machine()); });
         }
+    }
+
+    /// Cuts one link of the owner for longer than the timeout. Another node relays it.
+    void long_cut() {
+        presence_machine& other = cluster_.any(random_);
+        if (&other == owner_) {
+            return;
+        }
+        const auto kind = random_.below(2) == 0 ? presence_cut::one_way : presence_cut::plain;
+        const bool is_outgoing = random_.below(2) == 0;
+        schedule_cut(is_outgoing ? *owner_ : other, is_outgoing ? other : *owner_, kind, 0s, 7s);
+        work_for(5s);
+        expect_views("5 s after a link was cut", 1s);
+        work_for(4s);
     }
 
     void long_partition() {
@@ -269,7 +280,7 @@ private:
         }
         const net::nanoseconds pause = up_to(4500ms);
         world_.run_for(pause);
-        // A node that starts in the meantime learns of the dead owner from its peers.
+        // A node that starts in the meantime must not show the dead owner either.
         if (presence_machine& restarted = cluster_.any(random_); &restarted != owner_) {
             cluster_.restart_at_once(restarted);
         }
@@ -278,9 +289,9 @@ private:
 
     /// Waits until all nodes run, are linked, and show all entries.
     void recover() {
-        const auto has_all_links = [](const presence_machine& each) {
+        const auto has_all_links = [this](const presence_machine& each) {
             return each.is_running() &&
-                   each->status(replication::status_scope::brief).links.size() == each.neighbours.size();
+                   each->status(replication::status_scope::brief).links.size() == cluster_.size() - 1;
         };
         const net::nanoseconds deadline = world_.elapsed() + 45s;
         while (world_.elapsed() < deadline &&
@@ -318,17 +329,15 @@ private:
         }
     }
 
-    /// Adds the entries of all nodes that `from` can reach.
-    void collect(const presence_machine& from, std::set<std::uint64_t>& visited, presence_view& into) const {
-        if (!visited.insert(from.options.id).second || !from.is_running()) {
-            return;
-        }
-        into.insert(from.process->own.begin(), from.process->own.end());
-        for (const presence_machine* const each : from.neighbours) {
-            if (&from != isolated_ && each != isolated_) {
-                collect(*each, visited, into);
+    /// Returns the entries of all nodes that `from` can reach.
+    [[nodiscard]] presence_view reachable_entries(const presence_machine& from) const {
+        presence_view found;
+        for (const presence_machine& each : cluster_) {
+            if (each.is_running() && (&each == &from || (&from != isolated_ && &each != isolated_))) {
+                found.insert(each.process->own.begin(), each.process->own.end());
             }
         }
+        return found;
     }
 
     [[nodiscard]] std::string find_wrong_view() const {
@@ -336,9 +345,7 @@ private:
             if (!each.is_running()) {
                 return each.name() + " is not running";
             }
-            std::set<std::uint64_t> visited;
-            presence_view expected;
-            collect(each, visited, expected);
+            const presence_view expected = reachable_entries(each);
             presence_view listed;
             for (const auto& entry : each.process->room.entries()) {
                 listed.insert(entry.value);
@@ -372,7 +379,6 @@ private:
     }
 
     net::sim::random_source random_;
-    const bool is_full_mesh_;
     const bool has_faults_;
     const std::uint32_t frame_bytes_ = random_.below(2) == 0 ? 8192 : 65536;
     /// A machine that certainly has entries.

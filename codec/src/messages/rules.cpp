@@ -320,17 +320,6 @@ void check(const presence_page& message, const limits& /*bounds*/) {
     }
 }
 
-void check(const publication& message, const limits& /*bounds*/) {
-    const publication_head& head = message.head;
-    require_at_most("publication.total", publication::packet_bytes_max, head.total);
-    if (head.offset + message.bytes.size() > head.total) {
-        refuse("publication.bytes", "an end within the packet", head.offset + message.bytes.size());
-    }
-    if (head.number <= head.previous) {
-        refuse("publication.number", "a number above that of the previous packet", head.number);
-    }
-}
-
 void check(const recording_start& message, const limits& /*bounds*/) {
     if (const std::uint32_t known = recording_start().format; message.format != known) {
         refuse("recording.format", std::to_string(known),

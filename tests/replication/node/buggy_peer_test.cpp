@@ -313,11 +313,10 @@ BOOST_FIXTURE_TEST_CASE(a_barrier_in_the_name_of_another_node_does_not_block_for
     BOOST_TEST(unstable::objects(*one).size() == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(presence_entries_return_after_a_relay_has_made_up_a_heartbeat, buggy_trio) {
+BOOST_FIXTURE_TEST_CASE(a_made_up_heartbeat_does_not_disturb_the_presence_entries_of_others, buggy_trio) {
     const auto entry = two->open_presence<std::string>("room").join("Ann");
     world.run_for(1s);
-    send(1, codec::encode(codec::presence_owners{
-                {{.owner = to_wire(two->self()), .heartbeat = 1'000'000, .version = 1}}}));
+    send(1, codec::encode(codec::presence_heartbeat{.version = number_max, .bytes = number_max}));
     world.run_for(10s);
     BOOST_TEST(one->open_presence<std::string>("room").size() == 1U);
 }

@@ -1,5 +1,4 @@
 // Nodes with many links send fewer frames on each of them (base/pacing.hpp), and keep their guarantees.
-#include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
@@ -84,18 +83,6 @@ BOOST_FIXTURE_TEST_CASE(a_withheld_change_of_the_members_precedes_the_next_batch
     unstable::objects(*hub()).edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
     BOOST_TEST(world.run_until([this] { return unstable::objects(*at(3)).size() == 1; }, 100ms));
     BOOST_TEST(former() == 2);
-}
-
-BOOST_FIXTURE_TEST_CASE(relayed_heartbeats_of_presence_share_their_frames, star) {
-    auto lobby = at(size)->open_presence<std::string>("lobby");
-    std::vector<decltype(lobby.join(""))> guests;
-    for (std::size_t number = 1; number <= 5; ++number) {
-        guests.push_back(at(number)->open_presence<std::string>("lobby").join("guest"));
-        world.run_for(130ms);
-    }
-    const double before = frames_of("presence");
-    BOOST_TEST(!world.run_until([&] { return lobby.size() != 5; }, 6s));
-    BOOST_TEST(frames_of("presence") - before < 6 * 5);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -252,7 +252,7 @@ struct serving_options {
 
 /// Presence (docs/guides/presence.md).
 struct presence_options {
-    /// Entries are hidden while no member has heard from their owner for this long: 100 ms to 1 h, and the same on all
+    /// Entries are hidden once their owner has been silent for this long: 100 ms to 1 h, and the same on all
     /// nodes. Outages of less than three fifths of this time hide nothing.
     net::nanoseconds timeout = std::chrono::seconds(5);
     /// Memory limit for the entries of this node. An entry takes the size of its room and value, plus 320 bytes.
@@ -268,7 +268,7 @@ struct presence_options {
 struct pubsub_options {
     /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
     std::size_t backlog_bytes_max = 32UL * 1024 * 1024;
-    /// The longest time for which an arrived message waits for the writes and messages that preceded it: at most 10 s.
+    /// The longest time for which an arrived message waits for the writes that preceded it: at most 10 s.
     /// pubsub::until_subscribed() waits twice as long.
     net::nanoseconds wait_max = std::chrono::milliseconds(500);
 

@@ -5,7 +5,7 @@
 //   const replication::presence_handle<std::string> ann = lobby.join("Ann");    // until `ann` is destroyed
 //   for (const auto& each : lobby.entries()) { ... each.owner.node, each.value ... }
 //
-// An entry is hidden while no member has heard from its node for 5 s, and is shown again if the node returns. Presence
+// An entry is hidden once its node has been out of reach for 5 s, and is shown again if the node returns. Presence
 // is not a lock: nodes that are cut off from each other see different entries. docs/guides/presence.md has the details.
 //
 // T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: an entry that

@@ -38,12 +38,12 @@ void entry_table::remove(std::uint64_t id, const observer& changed) {
 }
 
 codec::presence_fetch entry_table::next_fetch() const noexcept {
-    return {.version = version_, .floor = floor_, .target = std::max(target_, version_ + 1)};
+    return {.version = version_, .floor = floor_};
 }
 
 codec::presence_page entry_table::page_for(const codec::presence_fetch& asked, std::size_t bytes_max) const {
-    codec::presence_page page{.owner = asked.owner};
-    if (!is_complete() || version_ < asked.target || version_ <= asked.version) {
+    codec::presence_page page;
+    if (version_ <= asked.version) {
         return page;
     }
     constexpr std::uint64_t any_id = std::numeric_limits<std::uint64_t>::max();
@@ -75,12 +75,13 @@ codec::presence_page entry_table::page_for(const codec::presence_fetch& asked, s
 
 void entry_table::apply(codec::presence_page page, const observer& changed) {
     const std::uint64_t start = page.is_reset ? 0 : version_;
-    if (page.latest < next_fetch().target || page.last <= start ||
+    const std::uint64_t latest_min = std::max(target_, version_ + 1);
+    if (page.latest < latest_min || page.last <= start ||
         (!page.changes.empty() && page.changes.front().version <= start)) {
         throw_error(errc::protocol_violation,
-                    fmt::format("presence_page: expected changes after version {} from a copy of at least "
+                    fmt::format("presence_page: expected changes after version {} from an owner of at least "
                                 "version {}, found changes up to {} from version {}",
-                                start, next_fetch().target, page.last, page.latest));
+                                start, latest_min, page.last, page.latest));
     }
     target_ = page.latest;
     if (page.is_reset) {
@@ -89,7 +90,6 @@ void entry_table::apply(codec::presence_page page, const observer& changed) {
         }
         version_ = 0;
         floor_ = page.latest;
-        removals_.clear();
     }
     for (codec::presence_change& each : page.changes) {
         if (!each.room.empty()) {
@@ -97,11 +97,8 @@ void entry_table::apply(codec::presence_page page, const observer& changed) {
                 std::make_shared<presence_record>(
                     presence_record{each.id, std::move(each.room), std::move(each.value)}),
                 changed);
-        } else {
-            remember_removal(each.version, each.id);
-            if (const record gone = erase(each.id)) {
-                changed(presence_event::left, gone);
-            }
+        } else if (const record gone = erase(each.id)) {
+            changed(presence_event::left, gone);
         }
         unconfirmed_.erase(each.id);
     }
@@ -159,9 +156,6 @@ entry_table::record entry_table::erase(std::uint64_t id) noexcept {
 }
 
 void entry_table::remember_removal(std::uint64_t version, std::uint64_t id) {
-    if (version <= floor_ || (!removals_.empty() && version <= removals_.back().first)) {
-        return;
-    }
     // If there is no memory for the removal, it counts as forgotten.
     const std::uint64_t floor = std::exchange(floor_, version);
     removals_.emplace_back(version, id);
@@ -177,7 +171,7 @@ void entry_table::check() const noexcept {
                    entries_.size(), by_version_.size());
     PHOENIX_ASSERT(entries_.empty() == rooms_.empty() && entries_.empty() == (bytes_ == 0),
                    "only entries occupy rooms and memory", entries_.size(), bytes_);
-    PHOENIX_ASSERT(std::max(version_, floor_) <= target_, "a table is not ahead of its sources", version_,
+    PHOENIX_ASSERT(std::max(version_, floor_) <= target_, "a table is not ahead of the original", version_,
                    target_);
     PHOENIX_ASSERT(!is_complete() || unconfirmed_.empty(), "a complete table has only confirmed entries",
                    unconfirmed_.size());

@@ -5,7 +5,7 @@
 //   copy.apply(page, [](presence_event what, const entry_table::record& changed) { ... });
 //
 // Only the owner changes its entries, and it numbers the changes with versions. A copy asks for the changes after its
-// own version, in pages. A table remembers only its latest removals. If a copy needs earlier removals, it is reset: it
+// own version, in pages. The owner remembers only its last removals. If a copy needs earlier removals, it is reset: it
 // fetches all entries again, and then removes the entries that did not arrive. Entries that still exist therefore never
 // disappear. A complete table equals the original as it was at the table's version. Not thread-safe.
 //
@@ -59,10 +59,10 @@ public:
 
     // --- Copying.
 
-    /// Returns the request for the changes that this copy lacks, without `owner`.
+    /// Returns the request for the changes that this copy lacks.
     [[nodiscard]] codec::presence_fetch next_fetch() const noexcept;
 
-    /// Answers a request with changes of at most `bytes_max`, which must suffice for the largest entry.
+    /// Answers a request to the original with changes of at most `bytes_max`, which must suffice for the largest entry.
     [[nodiscard]] codec::presence_page page_for(const codec::presence_fetch& asked,
                                                 std::size_t bytes_max) const;
 
@@ -108,12 +108,12 @@ private:
     std::map<std::uint64_t, slot> entries_;
     std::set<change_key> by_version_;
     std::map<std::string, room_entries, std::less<>> rooms_;
-    /// Ascending. Contains all removals after `floor_` and up to `version_`.
+    /// Ascending. The original has all removals after `floor_` here, and a copy has none.
     std::deque<change_key> removals_;
     /// The entries that were here before a reset, and have not been fetched again. Empty if the table is complete.
     std::set<std::uint64_t> unconfirmed_;
     std::uint64_t version_ = 0;
-    /// The highest version that a source is known to have had. At least `version_` and `floor_`.
+    /// The highest version that the original is known to have had. At least `version_` and `floor_`.
     std::uint64_t target_ = 0;
     std::uint64_t floor_ = 0;
     std::size_t bytes_ = 0;

@@ -1,7 +1,5 @@
 #include "services/pubsub/packet_outbox.hpp"
 
-#include "services/pubsub/packet_inbox.hpp"
-
 #include <algorithm>
 
 namespace phoenix::replication {
@@ -13,7 +11,7 @@ constexpr std::size_t full_packet_bytes = 16UL * 1024;
 constexpr std::size_t publication_frame_bytes = 64UL * 1024;
 
 [[nodiscard]] std::size_t queued_size(const shared_packet& packet) noexcept {
-    return packet->size() + packet_piece::overhead_bytes;
+    return packet->size() + packet_outbox::packet_overhead_bytes;
 }
 
 void write_message(crdt::byte_writer& out, const channel_message& message) {
@@ -55,13 +53,6 @@ void packet_outbox::close_packet() {
     open_.clear();
 }
 
-void packet_outbox::relay(const codec::publication& piece) {
-    sealed_.push_back(
-        {piece.head, std::make_shared<std::vector<std::byte>>(piece.bytes.begin(), piece.bytes.end())});
-    ++sealed_.back().head.hops;
-    bytes_ += queued_size(sealed_.back().bytes);
-}
-
 std::vector<shared_packet> packet_outbox::take_unsealed() {
     if (open_.size() > 0) {
         close_packet();
@@ -72,27 +63,28 @@ std::vector<shared_packet> packet_outbox::take_unsealed() {
     return std::exchange(unsealed_, {});
 }
 
-void packet_outbox::seal(codec::publication_head& head) {
+void packet_outbox::seal(std::uint64_t after_batch, std::uint64_t known_version) {
     if (!has_unsealed()) {
         close_packet();
     }
     for (shared_packet& each : take_unsealed()) {
-        head.previous = std::exchange(last_number_, ++head.number);
-        head.total = static_cast<std::uint32_t>(each->size());
-        sealed_.push_back({head, std::move(each)});
+        sealed_.push_back({after_batch, known_version, std::move(each)});
         bytes_ += queued_size(sealed_.back().bytes);
     }
 }
 
 codec::frame packet_outbox::take_frame(const codec::limits& frames) {
-    const auto& [head, whole] = sealed_.front();
+    const auto& [after_batch, known_version, whole] = sealed_.front();
     const std::size_t room = std::min<std::size_t>(frames.frame_bytes_max, publication_frame_bytes) -
                              codec::publication::overhead_bytes;
-    codec::publication piece{head, std::span(*whole).subspan(sent_, std::min(room, whole->size() - sent_))};
-    piece.head.offset += static_cast<std::uint32_t>(sent_);
+    const std::size_t left = whole->size() - sent_;
+    const codec::publication piece{.after_batch = after_batch,
+                                   .known_version = known_version,
+                                   .has_more = left > room,
+                                   .bytes = std::span(*whole).subspan(sent_, std::min(room, left))};
     codec::frame made = codec::encode(piece, frames);
     sent_ += piece.bytes.size();
-    if (sent_ == whole->size()) {
+    if (!piece.has_more) {
         bytes_ -= queued_size(whole);
         sent_ = 0;
         sealed_.pop_front();

@@ -14,7 +14,6 @@
 
 #include <algorithm>
 #include <array>
-#include <limits>
 
 namespace phoenix::replication {
 
@@ -25,8 +24,6 @@ constexpr std::size_t publication_window = 256UL * 1024;
 /// A link signals no event when it has room again. These are the pauses after some progress, and after none.
 constexpr net::nanoseconds sending_pause = std::chrono::microseconds(100);
 constexpr net::nanoseconds blocked_pause = std::chrono::milliseconds(2);
-/// An inbox is forgotten once it has accepted nothing for this long. So a made-up number cannot mute an origin for good.
-constexpr net::nanoseconds inbox_lifetime = std::chrono::minutes(1);
 
 static_assert(pubsub::payload_bytes_max + 2 * pubsub::name_bytes_max <= codec::publication::packet_bytes_max);
 
@@ -57,12 +54,12 @@ std::size_t pubsub_service::publish(std::string_view channel, std::string_view p
     room_.assign(room_prefix(topic_kind::channel)).append(channel);
     std::size_t receivers = 0;
     shared_packet large;
-    presence_->for_each_reachable([&](const crdt::replica_id& id, const entry_table& owner, bool is_own) {
+    presence_->for_each_reachable([&](const entry_table& owner, std::optional<link_id> link) {
         const std::size_t count = count_receivers(owner, room_);
         if (count == 0) {
             return;
         }
-        if (packet_outbox& outbox = is_own ? own_ : targets_[id].outbox; has_room(outbox)) {
+        if (packet_outbox& outbox = link ? links_.at(*link).outbox : own_; has_room(outbox)) {
             outbox.add({channel, payload}, large);
             receivers += count;
         }
@@ -111,13 +108,13 @@ std::size_t pubsub_service::subscribers(topic_kind kind, std::string_view name) 
     const std::string room = std::string(room_prefix(kind)).append(name);
     std::size_t count = 0;
     presence_->for_each_reachable(
-        [&](const auto&, const entry_table& owner, bool) { count += count_subscribers(owner, room); });
+        [&](const entry_table& owner, auto) { count += count_subscribers(owner, room); });
     return count;
 }
 
 std::vector<std::string> pubsub_service::topics(topic_kind kind) const {
     std::vector<std::string_view> names;
-    presence_->for_each_reachable([&](const auto&, const entry_table& owner, bool) {
+    presence_->for_each_reachable([&](const entry_table& owner, auto) {
         for_each_topic(owner, kind, [&](std::string_view each, const auto&) { names.push_back(each); });
     });
     std::ranges::sort(names);
@@ -139,9 +136,6 @@ void pubsub_service::link_up(net::monotonic_time /*now*/, link_id link, const li
     if (frames_.frame_bytes_max >= codec::presence_frame_bytes_min) {
         const bool never_confirms = (peer.features & codec::feature::no_pubsub) != 0;
         links_.emplace(link, link_state{.peer = peer, .is_late = never_confirms});
-    }
-    if (const auto found = targets_.find(peer.replica); found != targets_.end()) {
-        found->second.known_version = 0;
         has_work_ = true;
     }
 }
@@ -151,26 +145,34 @@ void pubsub_service::link_down(net::monotonic_time /*now*/, link_id link) noexce
     confirmed_.set();
 }
 
-void pubsub_service::receive(net::monotonic_time now, link_id /*link*/, const codec::received_frame& frame) {
+void pubsub_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const auto piece = codec::decode<codec::publication>(frame.payload(), frames_);
-    const crdt::replica_id origin = from_wire(piece.head.origin);
-    const crdt::replica_id target = from_wire(piece.head.target);
-    has_work_ = true;
-    if (target == *self_) {
-        if (inboxes_.size() < presence_service::owners_max || inboxes_.contains(origin)) {
-            inboxes_.try_emplace(origin, options_, now).first->second.add(now, piece);
-        }
-    } else if (presence_->route_to(target) && piece.head.hops < std::numeric_limits<std::uint8_t>::max()) {
-        if (packet_outbox& outbox = targets_[target].outbox; has_room(outbox)) {
-            outbox.relay(piece);
-        }
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        return;
     }
+    link_state& from = found->second;
+    if (const std::size_t size = from.partial.size() + piece.bytes.size();
+        size > codec::publication::packet_bytes_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("publication: expected a packet of at most {} bytes, found {}",
+                                codec::publication::packet_bytes_max, size));
+    }
+    from.partial.insert(from.partial.end(), piece.bytes.begin(), piece.bytes.end());
+    if (piece.has_more) {
+        return;
+    }
+    packet_inbox& inbox = inboxes_[from.peer.replica];
+    inbox.packets.push_back({piece.after_batch, piece.known_version, std::exchange(from.partial, {}),
+                             net::later(now, options_.wait_max)});
+    inbox.bytes += inbox.packets.back().bytes.size() + packet_outbox::packet_overhead_bytes;
+    has_work_ = true;
 }
 
 bool pubsub_service::delays_stop() const noexcept {
-    return std::ranges::any_of(targets_, [](const auto& each) { return each.second.outbox.bytes() > 0; }) ||
-           std::ranges::any_of(links_,
-                               [](const auto& each) { return queued_publications(each.second.peer) > 0; });
+    return std::ranges::any_of(links_, [](const auto& each) {
+        return each.second.outbox.bytes() > 0 || queued_publications(each.second.peer) > 0;
+    });
 }
 
 // --- Ticks.
@@ -199,53 +201,35 @@ void pubsub_service::tick(net::monotonic_time now, protocol_output& out) {
 
 void pubsub_service::seal_packets() {
     std::optional<std::uint64_t> last_batch;
-    presence_->for_each_reachable([&](const crdt::replica_id& id, const entry_table& owner, bool is_own) {
-        if (is_own || (!targets_.contains(id) && !has_topics(owner))) {
-            return;
-        }
-        target_state& target = targets_[id];
-        const bool must_confirm = target.known_version != owner.version() && owner.is_complete() &&
-                                  has_topics(owner) && target.outbox.bytes() < options_.backlog_bytes_max;
-        if (!must_confirm && !target.outbox.has_unsealed()) {
-            return;
+    for (auto& [id, link] : links_) {
+        const entry_table* const owner = presence_->shown_entries(link.peer.replica);
+        const bool must_confirm = owner != nullptr && link.confirmed_version != owner->version() &&
+                                  owner->is_complete() && has_topics(*owner) &&
+                                  link.outbox.bytes() < options_.backlog_bytes_max;
+        if (!must_confirm && !link.outbox.has_unsealed()) {
+            continue;
         }
         if (!last_batch) {
             last_batch = batches_.close();
         }
-        target.known_version = must_confirm ? owner.version() : target.known_version;
-        codec::publication_head head{.origin = to_wire(*self_),
-                                     .target = to_wire(id),
-                                     .number = last_number_,
-                                     .after_batch = *last_batch,
-                                     .known_version = target.known_version};
-        target.outbox.seal(head);
-        last_number_ = head.number;
-    });
+        link.confirmed_version = must_confirm ? owner->version() : link.confirmed_version;
+        link.outbox.seal(*last_batch, link.confirmed_version);
+    }
 }
 
 void pubsub_service::send_packets(net::monotonic_time now, protocol_output& out) {
-    std::erase_if(targets_, [this](const auto& each) { return !presence_->route_to(each.first); });
-    std::map<link_id, std::vector<packet_outbox*>> waiting;
-    for (auto& [id, target] : targets_) {
-        if (target.outbox.has_sealed()) {
-            waiting[*presence_->route_to(id)].push_back(&target.outbox);
+    for (auto& [id, link] : links_) {
+        if (!link.outbox.has_sealed()) {
+            continue;
         }
-    }
-    for (auto& [link, outboxes] : waiting) {
-        const link_peer& peer = links_.at(link).peer;
-        std::size_t queued = queued_publications(peer);
+        std::size_t queued = queued_publications(link.peer);
         const net::nanoseconds pause = queued < publication_window ? sending_pause : blocked_pause;
-        while (!outboxes.empty() && queued < publication_window) {
-            // The targets behind one link take turns.
-            packet_outbox* const next = outboxes[links_.at(link).turns++ % outboxes.size()];
-            codec::frame piece = next->take_frame(frames_);
+        while (link.outbox.has_sealed() && queued < publication_window) {
+            codec::frame piece = link.outbox.take_frame(frames_);
             queued += piece.bytes().size();
-            out.send(link, std::move(piece));
-            if (!next->has_sealed()) {
-                std::erase(outboxes, next);
-            }
+            out.send(id, std::move(piece));
         }
-        if (!outboxes.empty()) {
+        if (link.outbox.has_sealed()) {
             next_tick_ = std::min(next_tick_, net::later(now, pause));
         }
     }
@@ -255,20 +239,24 @@ void pubsub_service::deliver_packets(net::monotonic_time now, protocol_output& o
     for (const shared_packet& each : own_.take_unsealed()) {
         deliver(*each, out);
     }
-    std::erase_if(inboxes_, [now](const auto& each) {
-        return each.second.empty() && net::later(each.second.active(), inbox_lifetime) <= now;
-    });
     for (auto& [origin, inbox] : inboxes_) {
-        const std::uint64_t joined = inbox.empty() ? 0 : batches_.joined(origin);
-        while (const std::optional<packet_piece> packet = inbox.take(now, joined)) {
-            confirm(origin, packet->head.known_version);
-            deliver(packet->bytes, out);
+        const std::uint64_t joined = batches_.joined(origin);
+        while (!inbox.packets.empty()) {
+            if (const received_packet& next = inbox.packets.front();
+                next.after_batch > joined && now < next.due && inbox.bytes <= options_.backlog_bytes_max) {
+                // Any tick may follow the batch for which the packet waits.
+                has_work_ = true;
+                next_tick_ = std::min(next_tick_, next.due);
+                break;
+            }
+            const received_packet packet = std::move(inbox.packets.front());
+            inbox.packets.pop_front();
+            inbox.bytes -= packet.bytes.size() + packet_outbox::packet_overhead_bytes;
+            confirm(origin, packet.known_version);
+            deliver(packet.bytes, out);
         }
-        gaps_ += inbox.take_gaps();
-        // Any tick may follow the batch for which a packet waits.
-        has_work_ = has_work_ || !inbox.empty();
-        next_tick_ = std::min({next_tick_, inbox.due(), net::later(inbox.active(), inbox_lifetime)});
     }
+    std::erase_if(inboxes_, [](const auto& each) { return each.second.packets.empty(); });
 }
 
 void pubsub_service::deliver(std::span<const std::byte> packet, protocol_output& out) {
@@ -300,17 +288,14 @@ void pubsub_service::confirm(const crdt::replica_id& peer, std::uint64_t version
 
 void pubsub_service::write_metrics(telemetry::metric_writer& out) const {
     std::size_t backlog = own_.bytes();
-    for (const auto& [id, target] : targets_) {
-        backlog += target.outbox.bytes();
+    for (const auto& [id, link] : links_) {
+        backlog += link.outbox.bytes();
     }
     out.counter("phoenix_pubsub_published_total", "Messages that were published on this node.")
         .add(published_);
     out.counter("phoenix_pubsub_received_total", "Messages that arrived for subscribers on this node.")
         .add(delivered_);
-    out.counter("phoenix_pubsub_dropped_total", "Messages and relayed frames that found a backlog full.")
-        .add(dropped_);
-    out.counter("phoenix_pubsub_gaps_total", "Times that frames for this node were found to be lost.")
-        .add(gaps_);
+    out.counter("phoenix_pubsub_dropped_total", "Messages that found a backlog full.").add(dropped_);
     out.gauge("phoenix_pubsub_backlog_bytes", "Size of the messages that wait to be sent.").add(backlog);
 }
 

@@ -1,21 +1,22 @@
 // The protocol of publish and subscribe. A node adds it after presence.
 //
 // A publisher looks up the subscribing processes in presence (topic_table.hpp), and sends each its messages of one turn
-// in a packet. Packets follow the path of the subscriber's heartbeats backwards. They are neither acknowledged nor
-// repeated, and each also confirms the subscriptions that its origin knows. The service is idle while no node has a
-// subscription. Use it only on the loop's thread.
+// in a packet, over the link between the two. Packets are neither acknowledged nor repeated, and each also confirms the
+// subscriptions that its publisher knows. The service is idle while no node has a subscription. Use it only on the
+// loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/protocol.hpp>
 
-#include "services/pubsub/packet_inbox.hpp"
 #include "services/pubsub/packet_outbox.hpp"
 #include "services/pubsub/topic_table.hpp"
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -46,23 +47,31 @@ private:
         std::uint64_t known_version = 0;
         /// True from a missed confirmation until the next one, and for a peer without this protocol.
         bool is_late = false;
-        /// The number of frames that were sent.
-        std::size_t turns = 0;
+        packet_outbox outbox = {};
+        /// The version of the peer's subscriptions that this node has confirmed.
+        std::uint64_t confirmed_version = 0;
+        /// The beginning of an incomplete packet from the peer.
+        std::vector<std::byte> partial = {};
     };
 
-    /// A reachable process with subscriptions.
-    struct target_state {
-        packet_outbox outbox;
-        /// The version of its subscriptions that this node has confirmed.
+    struct received_packet {
+        std::uint64_t after_batch = 0;
         std::uint64_t known_version = 0;
+        std::vector<std::byte> bytes;
+        /// The time at which the packet stops waiting for `after_batch`.
+        net::monotonic_time due;
+    };
+
+    /// The packets of one publisher that wait for its batches. They outlive its link.
+    struct packet_inbox {
+        std::deque<received_packet> packets;
+        std::size_t bytes = 0;
     };
 
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "pubsub"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-
-    void attach(const node_context& node) override { self_ = &node.self; }
 
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
@@ -88,12 +97,11 @@ private:
     const std::shared_ptr<presence_service> presence_;
     const batch_source batches_;
     const std::shared_ptr<topic_table> topics_;
-    const crdt::replica_id* self_ = nullptr;
     /// The links to peers that support presence.
     std::map<link_id, link_state> links_;
-    std::map<crdt::replica_id, target_state> targets_;
     /// The messages for the subscribers on this node.
     packet_outbox own_;
+    /// Contains no empty inbox.
     std::map<crdt::replica_id, packet_inbox> inboxes_;
     /// Set when a peer confirms subscriptions, or loses its link.
     net::event confirmed_;
@@ -101,12 +109,10 @@ private:
     std::string room_;
     net::monotonic_time next_tick_ = net::no_deadline;
     std::uint64_t presence_revision_ = 0;
-    std::uint64_t last_number_ = 0;
     std::uint64_t published_ = 0;
     std::uint64_t delivered_ = 0;
     std::uint64_t dropped_ = 0;
     std::uint64_t logged_drops_ = 0;
-    std::uint64_t gaps_ = 0;
     /// True if the next tick may have something to send or to deliver.
     bool has_work_ = false;
 };

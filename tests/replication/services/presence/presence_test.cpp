@@ -61,11 +61,10 @@ struct presence_lab : test_cluster {
     }
 };
 
-/// Three nodes in a line: 1 - 2 - 3.
-struct line_of_three : presence_lab {
+struct trio : presence_lab {
     test_node& one = start({});
     test_node& two = start({1});
-    test_node& three = start({2});
+    test_node& three = start({1, 2});
 };
 
 [[nodiscard]] double hidden_entries(const test_node& at) {
@@ -83,7 +82,7 @@ struct line_of_three : presence_lab {
 
 } // namespace
 
-BOOST_FIXTURE_TEST_CASE(an_entry_lives_as_long_as_its_handle, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(an_entry_lives_as_long_as_its_handle, trio) {
     lobby_log far(three);
     user ann = lobby(one).join("Ann");
     const user elsewhere = one->open_presence<std::string>("kitchen").join("Bob");
@@ -131,20 +130,35 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_withi
     BOOST_TEST(frames() - before == 2 * 4 * 3);
 }
 
-BOOST_FIXTURE_TEST_CASE(an_owner_is_heard_through_other_nodes_when_its_link_fails, line_of_three) {
-    three->admin().dial("10.0.0.1:7000");
+BOOST_FIXTURE_TEST_CASE(a_cut_link_hides_nothing_if_a_third_node_relays_it, trio) {
     lobby_log events(three);
     user ann = lobby(one).join("Ann");
     world.run_for(2s);
     world.cut(one.machine(), three.machine());
-    world.run_for(20s);
+    world.run_for(5s);
     ann.update("Anne");
     world.run_for(50ms);
     BOOST_TEST(events.take() == "+Ann ~Anne ");
-    BOOST_TEST(three->admin().is_suspected(1));
+    world.heal(one.machine(), three.machine());
+    world.run_for(20s);
+    BOOST_TEST(events.take().empty());
 }
 
-BOOST_FIXTURE_TEST_CASE(a_returning_owner_shows_only_the_entries_that_it_still_has, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(entries_are_hidden_from_a_node_that_would_need_two_relays, trio) {
+    const test_node& four = start({1, 2, 3});
+    const user ann = lobby(one).join("Ann");
+    world.run_for(2s);
+    BOOST_TEST(lobby(four).size() == 1U);
+    // The line 1 - 2 - 3 - 4 remains.
+    world.cut(one.machine(), three.machine());
+    world.cut(one.machine(), four.machine());
+    world.cut(two.machine(), four.machine());
+    world.run_for(10s);
+    BOOST_TEST(lobby(three).size() == 1U);
+    BOOST_TEST(lobby(four).size() == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_returning_owner_shows_only_the_entries_that_it_still_has, trio) {
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
     user bob = lobby(one).join("Bob");
@@ -160,7 +174,7 @@ BOOST_FIXTURE_TEST_CASE(a_returning_owner_shows_only_the_entries_that_it_still_h
     BOOST_TEST(far.take() == "+Ann ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_restart_leaves_no_ghosts, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_restart_leaves_no_ghosts, trio) {
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
     world.run_for(1s);
@@ -171,7 +185,7 @@ BOOST_FIXTURE_TEST_CASE(a_restart_leaves_no_ghosts, line_of_three) {
     BOOST_TEST(lobby(one).size() == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, trio) {
     const user ann = lobby(one).join("Ann");
     world.run_for(1s);
     world.kill(one.machine());
@@ -183,7 +197,7 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, line_of_thr
     BOOST_TEST(hidden_entries(three) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, trio) {
     const presence<std::string> room = lobby(one);
     const user ann = lobby(one).join("Ann");
     world.run_for(5s);
@@ -195,7 +209,7 @@ BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, line_of_thr
     BOOST_TEST(join_error(room, "Bob").starts_with("presence: node 1 is stopping"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, trio) {
     const presence<std::string> room = lobby(one);
     const user bob = lobby(two).join("Bob");
     world.run_for(5s);
@@ -205,28 +219,28 @@ BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, line_of_three) {
     BOOST_TEST(room.size() == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_fenced_process_refuses_its_first_entry, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_fenced_process_refuses_its_first_entry, trio) {
     world.run_for(5s);
     add(options(1, {"10.0.0.2:7000"}));
     world.run_for(1s);
     BOOST_TEST(join_error(lobby(one), "Ann").starts_with("presence: a later process runs as node 1"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_fenced_process_loses_its_entries, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_fenced_process_loses_its_entries, trio) {
     lobby_log here(one);
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
     world.run_for(5s);
-    const test_node& later = add(options(1, {"10.0.0.2:7000"}));
+    const test_node& later = add(options(1, {"10.0.0.2:7000", "10.0.0.3:7000"}));
     world.run_for(1s);
     const user bob = lobby(later).join("Bob");
     world.run_for(1s);
     BOOST_TEST(far.take() == "+Ann -Ann +Bob ");
-    BOOST_TEST(here.take() == "+Ann -Ann +Bob ");
+    BOOST_TEST(here.take() == "+Ann -Ann ");
     BOOST_TEST(join_error(lobby(one), "Cy").starts_with("presence: a later process runs as node 1"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stalled_node_hides_nobody_who_is_alive, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_stalled_node_hides_nobody_who_is_alive, trio) {
     lobby_log stalled(three);
     const user ann = lobby(one).join("Ann");
     const user bob = lobby(two).join("Bob");
@@ -245,7 +259,7 @@ BOOST_FIXTURE_TEST_CASE(a_stalled_node_hides_nobody_who_is_alive, line_of_three)
     BOOST_TEST(stalled.take() == "-Ann ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_each_entry_once_however_it_races_with_changes, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_each_entry_once_however_it_races_with_changes, trio) {
     lobby_log early(one);
     user ann = lobby(one).join("Ann");
     user bob = lobby(one).join("Bob");
@@ -263,16 +277,18 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_each_entry_once_however_it_races_with_
     BOOST_TEST(one.has_said("a subscriber's callback failed: no tea"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_node_that_missed_too_many_removals_catches_up_without_flicker, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_node_that_missed_too_many_removals_catches_up_without_flicker, trio) {
     std::vector<user> users = crowd(one, 1500);
     lobby_log far(three);
     world.run_for(1s);
     BOOST_TEST(far.take().ends_with("+user 1499 "));
+    testing::cut(*three, 1);
     testing::cut(*three, 2);
     users[0].update("Ann"); // moves from the first page to the last
     users[1].leave();
     static_cast<void>(crowd(one, 1600));
     world.run_for(1s);
+    testing::heal(*three, 1);
     testing::heal(*three, 2);
     world.run_for(1s);
     BOOST_TEST(far.take() == "~Ann -user 1 ");
@@ -282,7 +298,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_missed_too_many_removals_catches_up_without_
 BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
     const test_node& one = start({}, {.own_bytes_max = 4000});
     const test_node& two = start({1}, {.others_bytes_max = 2000});
-    const test_node& behind = start({2});
+    const test_node& three = start({1, 2});
     BOOST_TEST(
         join_error(lobby(two), std::string(4096, 'x'))
             .starts_with("presence: expected a room and a value of at most 4096 bytes together, found 4104"));
@@ -296,7 +312,7 @@ BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
     BOOST_TEST(join_error(lobby(one), "Bob")
                    .starts_with("presence: expected this node's entries to take at most 4000 bytes"));
     world.run_for(6s);
-    BOOST_TEST(lobby(behind).size() == 0U);
+    BOOST_TEST(lobby(three).size() == 12U);
     BOOST_TEST(scrape(*two).value("phoenix_presence_used_bytes", {{"owner", "others"}}) == 0);
     BOOST_TEST(scrape(*two).value("phoenix_presence_refused_owners") == 1);
     users.resize(4);
@@ -305,13 +321,13 @@ BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
 
     // Hidden entries make room for those of a living node.
     world.kill(one.machine());
-    const std::vector<user> others = crowd(behind, 3);
+    const std::vector<user> others = crowd(three, 3);
     world.run_for(6s);
     BOOST_TEST(lobby(two).size() == 3U);
     BOOST_TEST(hidden_entries(two) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, trio) {
     const auto number = one->open_presence<std::uint64_t>("lobby").join(77);
     lobby_log events(two);
     world.run_for(1s);
@@ -322,7 +338,7 @@ BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, line_of_three) {
     BOOST_TEST(two.has_said("entry of node 1"));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_timeouts, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_timeouts, trio) {
     const lobby_log events(two);
     world.pause(one.machine(), 3500ms);
     world.run_for(10s);
@@ -332,30 +348,29 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_ti
     BOOST_TEST(found.value("phoenix_link_sessions_total", {{"peer", "1"}}) == 1);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_silent_link_is_replaced_after_two_seconds_so_a_short_cut_hides_nothing,
-                        line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_silent_link_is_replaced_after_two_seconds_so_a_short_cut_hides_nothing, trio) {
     lobby_log events(two);
     const user ann = lobby(one).join("Ann");
     world.run_for(5s);
-    world.cut(one.machine(), two.machine());
+    world.isolate(one.machine());
     world.run_for(1700ms);
     BOOST_TEST(two.is_linked(1));
     world.run_for(600ms);
     BOOST_TEST(!two.is_linked(1));
     world.run_for(699ms);
-    world.heal(one.machine(), two.machine());
+    world.rejoin(one.machine());
     world.run_for(10s);
     BOOST_TEST(events.take() == "+Ann ");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, trio) {
     const user ann = lobby(one).join("Ann");
     world.run_for(1s);
     restart_at_once(one);
     world.run_for(5s);
     const scrape found(*one);
-    BOOST_TEST(found.value("phoenix_protocol_frames_total", {{"direction", "in"}, {"protocol", "presence"}}) >
-               0);
+    BOOST_TEST(
+        found.value("phoenix_protocol_frames_total", {{"direction", "in"}, {"protocol", "presence"}}) == 0);
     BOOST_TEST(
         found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
 }
@@ -384,8 +399,7 @@ BOOST_AUTO_TEST_CASE(a_page_that_does_not_continue_the_copy_is_refused) {
     original.add("lobby", {}, ignore);
     const codec::presence_page first = original.page_for(copy.next_fetch(), 40);
     copy.apply(first, ignore);
-    BOOST_TEST(copy.page_for(entry_table().next_fetch(), 1000).latest ==
-               0U); // incomplete copies are not served
+    BOOST_TEST(!copy.is_complete());
     BOOST_CHECK_THROW(copy.apply(first, ignore), std::system_error);
     copy.apply(original.page_for(copy.next_fetch(), 40), ignore);
     BOOST_TEST((copy.is_complete() && copy.size() == 2U));
@@ -474,14 +488,13 @@ BOOST_FIXTURE_TEST_CASE(a_stall_of_this_node_is_not_blamed_on_the_peer, detector
     BOOST_TEST(phi_after(3s) > 8);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_suspicion_shows_in_status_and_metrics_but_removes_no_member,
-                        presence_test::line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_suspicion_shows_in_status_and_metrics_but_removes_no_member, presence_test::trio) {
     world.run_for(20s);
     BOOST_TEST(scrape(*two).value("phoenix_peer_suspected", {{"peer", "1"}}) == 0);
     world.pause(one.machine(), 1min);
     world.run_for(2s);
     BOOST_TEST(
-        (two->admin().is_suspected(1) && !two->admin().is_suspected(3) && !three->admin().is_suspected(1)));
+        (two->admin().is_suspected(1) && !two->admin().is_suspected(3) && three->admin().is_suspected(1)));
     BOOST_TEST(scrape(*two).value("phoenix_peer_phi", {{"peer", "1"}}) > 8);
     world.run_for(57s);
     const peer_status frozen = two->status().peers.front();

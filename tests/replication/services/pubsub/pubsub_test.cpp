@@ -7,7 +7,6 @@
 #include "../../telemetry/scrape.hpp"
 #include "base/builtin_protocol.hpp"
 #include "cluster/member_source.hpp"
-#include "services/pubsub/packet_inbox.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -59,11 +58,10 @@ struct pubsub_lab : test_cluster {
     }
 };
 
-/// Three nodes in a line: 1 - 2 - 3.
-struct line_of_three : pubsub_lab {
+struct trio : pubsub_lab {
     test_node& one = start({});
     test_node& two = start({1});
-    test_node& three = start({2});
+    test_node& three = start({1, 2});
 };
 
 /// Makes its node announce what the node of a program without these parts announces.
@@ -87,7 +85,7 @@ struct lacking_parts final : protocol {
 
 } // namespace
 
-BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, trio) {
     BOOST_TEST(one->channels().publish("news", "early") == 0U);
     reader near(one, "news");
     reader far(three, "news");
@@ -112,7 +110,7 @@ BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_
     BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 1U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, trio) {
     reader far(three, "a");
     world.run_for(50ms);
     const std::string large = std::string(700'000, 'x') + "y";
@@ -128,7 +126,7 @@ BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
     BOOST_CHECK_THROW(std::ignore = unstable::rooms(*one)->join("phoenix.channel/a", {}), std::system_error);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, trio) {
     std::string seen;
     const subscription reading = three->channels().subscribe("done", [&](const channel_message&) {
         seen += std::to_string(three->open<crdt::or_set<std::string>>("results")->size());
@@ -143,7 +141,7 @@ BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, l
     BOOST_TEST(seen == "123");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, trio) {
     reader first(two, "a");
     std::size_t receivers = 0;
     once_subscribed(two, [&] { receivers = one->channels().subscribers(topic_kind::channel, "a"); });
@@ -164,7 +162,7 @@ BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) 
     BOOST_TEST(confirmed == 2);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_nor_sent_entries) {
+BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_neither_awaited_nor_sent_entries) {
     lacking_parts lacking(codec::feature::no_presence | codec::feature::no_pubsub);
     pubsub_lab lab;
     test_node& one = lab.start({});
@@ -172,43 +170,40 @@ BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_
     bare.start_with(lacking);
     lab.world.run_for(2s);
     BOOST_TEST_REQUIRE(one.is_linked(2));
-    BOOST_TEST(!one.has_said("relays neither"));
     const reader listening(one, "a");
     bool is_over = false;
     pubsub_lab::once_subscribed(one, [&] { is_over = true; });
     lab.world.run_for(50ms);
     BOOST_TEST(is_over);
-    BOOST_TEST(one.has_said("node 2 relays neither"));
     BOOST_TEST(bare->channels().subscribers(topic_kind::channel, "a") == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(messages_avoid_a_relay_without_publish_and_subscribe) {
-    lacking_parts lacking(codec::feature::no_pubsub);
+BOOST_AUTO_TEST_CASE(messages_cross_one_relay_even_if_it_lacks_presence_but_never_two) {
+    lacking_parts lacking(codec::feature::no_presence | codec::feature::no_pubsub);
     pubsub_lab lab;
     test_node& one = lab.start({});
-    lab.add(test_cluster::options(2, {"10.0.0.1:7000"})).start_with(lacking);
-    test_node& three = lab.start({2});
-    test_node& behind = lab.start({1});
+    test_node& two = lab.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    two.start_with(lacking);
+    test_node& three = lab.start({1, 2});
+    test_node& four = lab.start({1, 2, 3});
+    reader near(three, "a");
+    reader far(four, "a");
     lab.world.run_for(2s);
-    reader listening(three, "a");
-    lab.world.run_for(2s);
-    BOOST_TEST(one->channels().publish("a", "unreachable") == 0U);
-    BOOST_TEST(behind->channels().publish("a", "unreachable") == 0U);
-
-    // This path is longer, so heartbeats still arrive first through node 2.
-    lab.start({1});
-    lab.start({3, 5});
-    lab.world.run_for(3s);
-    for (const test_node* const from : {&one, &behind}) {
-        for (int round = 0; round < 20; ++round) {
-            BOOST_TEST((*from)->channels().publish("a", "tea") == 1U);
-            lab.world.run_for(130ms);
-            BOOST_TEST(listening.take() == "a=tea ");
-        }
+    BOOST_TEST(one->channels().subscribers(topic_kind::channel, "a") == 2U);
+    // The line 1 - 2 - 3 - 4 remains.
+    lab.world.cut(one.machine(), three.machine());
+    lab.world.cut(one.machine(), four.machine());
+    lab.world.cut(two.machine(), four.machine());
+    lab.world.run_for(6s);
+    for (int round = 0; round < 20; ++round) {
+        BOOST_TEST(one->channels().publish("a", "tea") == 1U);
+        lab.world.run_for(130ms);
+        BOOST_TEST(near.take() == "a=tea ");
     }
+    BOOST_TEST(far.take().empty());
 }
 
-BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, trio) {
     world.pause(three.machine(), 3s);
     reader brief(two, "a");
     bool is_over = false;
@@ -219,7 +214,7 @@ BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscript
     BOOST_TEST(is_over);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, trio) {
     reader fast(one, "a");
     reader slow(three, "a");
     world.run_for(50ms);
@@ -240,7 +235,7 @@ BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_
     BOOST_TEST(slow.text.size() == (100 - dropped) * (payload.size() + 3));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, trio) {
     subscription once;
     once = two->channels().subscribe("ping", [&](const channel_message& got) {
         once.end();
@@ -257,7 +252,7 @@ BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_th
     BOOST_TEST(one->channels().publish("ping", "3") == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, trio) {
     reader last(two, "a");
     world.run_for(5s);
     one->channels().publish("a", std::string(900'000, 'x'));
@@ -266,46 +261,23 @@ BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) 
     BOOST_TEST(last.text.size() == 900'003U);
 }
 
-BOOST_AUTO_TEST_CASE(relayed_pieces_wait_for_those_that_they_have_overtaken) {
-    const net::monotonic_time start;
-    packet_inbox inbox({}, start);
-    const std::array<std::byte, 1> half{};
-    const auto add = [&](std::uint64_t number, std::uint32_t offset) {
-        inbox.add(start, {{.number = number, .previous = number - 1, .hops = 1, .offset = offset, .total = 2},
-                          half});
-    };
-    const auto take = [&](net::nanoseconds after) {
-        const std::optional<packet_piece> packet = inbox.take(start + after, 0);
-        return packet ? packet->head.number : 0;
-    };
-    add(1, 1);
-    BOOST_TEST(take(0s) == 0U);
-    add(1, 0);
-    BOOST_TEST(take(0s) == 1U);
-    add(2, 0);
-    add(3, 0);
-    add(3, 1);
-    BOOST_TEST(take(0s) == 0U);
-    BOOST_TEST(take(1s) == 3U);
-    BOOST_TEST(inbox.take_gaps() == 1U);
-    add(2, 1);
-    BOOST_TEST(inbox.empty());
-}
-
-BOOST_AUTO_TEST_CASE(a_new_direct_link_does_not_lose_the_pieces_that_are_being_relayed) {
-    const net::monotonic_time now;
-    packet_inbox inbox({}, now);
-    std::string taken;
-    for (const codec::publication_head& head :
-         {codec::publication_head{.number = 1, .hops = 1},
-          codec::publication_head{.number = 3, .previous = 2},
-          codec::publication_head{.number = 2, .previous = 1, .hops = 1}}) {
-        inbox.add(now, {head, {}});
-        while (const std::optional<packet_piece> packet = inbox.take(now, 0)) {
-            taken += std::to_string(packet->head.number);
-        }
+BOOST_FIXTURE_TEST_CASE(no_message_is_lost_when_a_direct_link_replaces_a_relayed_one, trio) {
+    reader listening(three, "a");
+    world.run_for(2s);
+    world.cut(one.machine(), three.machine());
+    world.run_for(5s);
+    world.heal(one.machine(), three.machine());
+    std::string expected;
+    for (int number = 0; number < 1000; ++number) {
+        // Some messages take several frames.
+        const std::string payload = std::to_string(number) + std::string(number % 20 == 0 ? 100'000 : 0, ' ');
+        one->channels().publish("a", payload);
+        expected += "a=" + payload + " ";
+        world.run_for(10ms);
     }
-    BOOST_TEST(taken == "123");
+    world.run_for(1s);
+    BOOST_TEST((listening.take() == expected));
+    BOOST_TEST(scrape(*one).value("phoenix_link_relayed", {{"peer", "3"}}) == 0);
 }
 
 BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
@@ -348,7 +320,7 @@ BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
             testing::heal(*from, to->self().node);
             lab.world.unclog(from.machine(), to.machine());
         }
-        // Without faults, nothing is lost, although the opposite nodes have two routes of equal length.
+        // Without faults, nothing is lost.
         lab.world.run_for(15s);
         arrived = 0;
         for (int round = 0; round < 100; ++round) {

@@ -1,6 +1,6 @@
 // The messages of presence: the heartbeats of owners, and the requests and replies that copy their entries.
 //
-//   const rpc_body asked = encode(presence_fetch{.owner = owner});
+//   const rpc_body asked = encode(presence_fetch{.version = 7});
 //   const auto page = decode<presence_page>(answer.body, bounds);
 #pragma once
 

@@ -42,7 +42,7 @@ inline constexpr std::uint64_t raft_member_list = 1024;
 inline constexpr std::uint64_t raft_survey = 1048576;
 /// The sender reads its link all the time, and accepts frames of kind `fragment`. So bulk data to it may be throttled.
 inline constexpr std::uint64_t throttling = 16777216;
-/// The sender neither confirms subscriptions nor relays frames of kind `publication`.
+/// The sender confirms no subscriptions, so subscribers must not wait for it.
 inline constexpr std::uint64_t no_pubsub = 33554432;
 /// The sender wants none of the messages in presence_messages.hpp.
 inline constexpr std::uint64_t no_presence = 67108864;
