@@ -47,8 +47,6 @@ constexpr std::chrono::seconds stop_claim_lifetime{30};
 struct health_query {
     static constexpr bool is_memberwise = true;
 
-    /// The nodes through which the receiver passes the query on. The last one answers; without any, the receiver does.
-    std::vector<node_id> route = {};
     /// Page 1 has the first groups and shards. Its reply waits for the tests.
     std::uint32_t page = 0;
     /// Only from a node to itself: identifies a call of request_stop(), whose claim ends after `claim_lifetime`.
@@ -59,14 +57,12 @@ struct health_query {
     bool tests_links = false;
 };
 
-/// Sends the query to the first node of its route, which must not be empty.
-[[nodiscard]] net::task<result<codec::rpc_value>> send_health_query(rpc_service* calls, health_query query,
-                                                                    net::monotonic_time deadline) {
-    const std::optional<link_id> link = calls->link_to(query.route.front());
+[[nodiscard]] net::task<result<codec::rpc_value>>
+send_health_query(rpc_service* calls, node_id to, health_query query, net::monotonic_time deadline) {
+    const std::optional<link_id> link = calls->link_to(to);
     if (!link) {
         co_return result<>::rejected(errc::not_linked, "the link has closed");
     }
-    query.route.erase(query.route.begin());
     const codec::rpc_value body{crdt::encode(query)};
     co_return co_await calls->call<codec::rpc_value>(*link, health_method, body, deadline);
 }
@@ -176,7 +172,10 @@ until_delivered(node_impl* core, std::function<bool(node_id)> stays, net::monoto
 void report_links(const node_status& status, health_report& report) {
     for (const link_status& each : status.links) {
         link_report& added = report.links.emplace_back();
-        added = {each.peer.node, each.lag.age, each.lag.changes};
+        added = {.peer = each.peer.node,
+                 .relay = each.relay,
+                 .lag = each.lag.age,
+                 .lag_changes = each.lag.changes};
         const auto compared = std::ranges::find(status.convergence.peers, each.peer, &peer_convergence::peer);
         if (compared != status.convergence.peers.end() && compared->since_us != 0) {
             added.roots = compared->state;
@@ -211,7 +210,6 @@ void report_connection(const node_status& status, member_report& member) {
         return;
     }
     const bool is_refused = is_dialled && target->failure.find("connection refused") != std::string::npos;
-    member.lacks_link = is_dialled || peer->is_cut;
     member.has_ended = !peer->is_cut && (is_refused || peer->lag.reason == lag_reason::peer_left);
     // The failure of a handshake says more, such as that the secrets differ.
     const bool has_failure =
@@ -229,12 +227,8 @@ public:
 
 private:
     [[gnu::cold]] void answer(const rpc_call& call, const codec::rpc_value& body) {
-        auto query = crdt::decode<health_query>(body.value, crdt::unknown_members::skip);
+        const auto query = crdt::decode<health_query>(body.value, crdt::unknown_members::skip);
         const net::monotonic_time now = core_.loop().now();
-        if (!query.route.empty()) {
-            calls_->spawn(call, relay(call.id, std::move(query), net::later(now, call.timeout)));
-            return;
-        }
         if (query.claim != 0 && call.caller == services_.options().id) {
             claims_[query.claim] = net::later(now, query.claim_lifetime);
         }
@@ -277,17 +271,12 @@ private:
 
     [[gnu::cold]] [[nodiscard]] net::task<> test_link(node_id peer, net::monotonic_time deadline,
                                                       health_report* report) {
-        const health_query empty_page{.route = {peer}, .page = UINT32_MAX};
+        const health_query empty_page{.page = UINT32_MAX};
         const result<codec::rpc_value> answer =
-            co_await send_health_query(calls_.get(), empty_page, deadline);
+            co_await send_health_query(calls_.get(), peer, empty_page, deadline);
         if (!answer) {
             report->silent_peers.push_back(peer);
         }
-    }
-
-    [[nodiscard]] net::task<> relay(call_id call, health_query query, net::monotonic_time deadline) {
-        const result<codec::rpc_value> reply = co_await send_health_query(calls_.get(), query, deadline);
-        calls_->reply(call, reply.value, reply);
     }
 
     [[nodiscard]] health_report describe_node() const {
@@ -422,7 +411,7 @@ private:
 
 // --- Asking.
 
-/// Gathers the reports of all nodes that can be reached over any links.
+/// Gathers the reports of a node, and of all nodes that it is linked to.
 class health_survey {
 public:
     health_survey(node& asked, net::nanoseconds timeout)
@@ -431,51 +420,45 @@ public:
 
     /// `own` is the query for the local node, which answers before any other is asked. Returns no reports if it fails.
     [[nodiscard]] net::task<health_reports> run(health_query own) {
-        own.route = {self_};
-        visited_.insert(self_);
-        co_await visit(own);
+        co_await visit(self_, own);
         co_return std::move(reports_);
     }
 
 private:
-    /// Each branch proceeds by itself, so that a frozen node does not use up the time of the nodes behind others.
-    [[nodiscard]] net::task<> visit(health_query query) {
-        const result<codec::rpc_value> reply = co_await send_health_query(calls_, query, deadline_);
+    /// The peers are asked at the same time, so that a frozen one does not use up the time of the others.
+    [[nodiscard]] net::task<> visit(node_id target, health_query query) {
+        const result<codec::rpc_value> reply = co_await send_health_query(calls_, target, query, deadline_);
         std::optional<health_report> report = decode_page(reply);
         if (!report) {
             co_return;
         }
         std::vector<net::task<>> visits;
         for (const link_report& each : report->links) {
-            if (visited_.insert(each.peer).second) {
-                health_query next{query.route.back() == self_ ? std::vector<node_id>() : query.route};
-                next.route.push_back(each.peer);
-                next.tests_links = query.tests_links;
-                visits.push_back(visit(std::move(next)));
+            if (target == self_ && each.peer != self_) {
+                visits.push_back(visit(each.peer, {.tests_links = query.tests_links}));
             }
         }
-        visits.push_back(complete(std::move(query), *std::move(report)));
+        visits.push_back(complete(target, query, *std::move(report)));
         co_await net::when_all(std::move(visits));
     }
 
     /// Fetches the other pages. Only a whole report counts.
-    [[nodiscard]] net::task<> complete(health_query query, health_report report) {
+    [[nodiscard]] net::task<> complete(node_id target, health_query query, health_report report) {
         while (report.has_more) {
             ++query.page;
-            const result<codec::rpc_value> reply = co_await send_health_query(calls_, query, deadline_);
+            const result<codec::rpc_value> reply =
+                co_await send_health_query(calls_, target, query, deadline_);
             std::optional<health_report> page = decode_page(reply);
             if (!page) {
                 co_return;
             }
             report.has_more = page->has_more;
             report.has_undelivered_writes = report.has_undelivered_writes || page->has_undelivered_writes;
-            for (member_report& each : report.members) {
-                each.lacks_link = each.lacks_link || std::ranges::count(page->silent_peers, each.node) > 0;
-            }
+            std::ranges::move(page->silent_peers, std::back_inserter(report.silent_peers));
             std::ranges::move(page->groups, std::back_inserter(report.groups));
             std::ranges::move(page->keyspaces, std::back_inserter(report.keyspaces));
         }
-        reports_.emplace(query.route.back(), std::move(report));
+        reports_.emplace(target, std::move(report));
     }
 
     [[nodiscard]] static std::optional<health_report> decode_page(const result<codec::rpc_value>& reply) {
@@ -492,7 +475,6 @@ private:
     rpc_service* const calls_;
     const node_id self_;
     const net::monotonic_time deadline_;
-    std::set<node_id> visited_;
     health_reports reports_;
 };
 
@@ -546,12 +528,11 @@ private:
     if (obstacle.empty()) {
         co_return result<>();
     }
-    own.route = {health.asked};
     own.claim_lifetime = net::nanoseconds(0);
     const net::monotonic_time deadline = net::later(loop.now(), timeout / 2);
     // If this fails, the claim expires by itself.
     [[maybe_unused]] const auto withdrawn =
-        co_await send_health_query(asked.rpc().service().get(), own, deadline);
+        co_await send_health_query(asked.rpc().service().get(), health.asked, own, deadline);
     co_return result<>::rejected(errc::unavailable, obstacle);
 }
 

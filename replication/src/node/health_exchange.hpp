@@ -2,7 +2,7 @@
 //
 //   const std::shared_ptr<void> serving = serve_health(core, services);
 //
-// Reports travel in pages of a bounded size. A query has a route, so that it reaches members without a direct link.
+// Reports travel in pages of a bounded size.
 #pragma once
 
 #include <memory>

@@ -30,12 +30,12 @@ public:
 
     [[nodiscard]] cluster_health judge() && {
         list_members();
-        list_links();
         judge_absence();
         for (const auto& [node, report] : reports_) {
             judge_node(node, report);
         }
         judge_links();
+        protect_relays();
         sort_worst_first(0);
         const std::size_t causes = health_.problems.size();
         judge_groups();
@@ -163,34 +163,25 @@ private:
                        [&](node_id node) { return node != stopping && !reports_.at(node).claims_stop; });
     }
 
-    using link_test = std::function<bool(node_pair)>;
-
-    /// Returns the nodes of `list` to which `node` has a link, and that node itself.
-    [[nodiscard]] static nodes neighbours(node_id node, const nodes& list, const link_test& has_link) {
-        return keep_if(list,
-                       [&](node_id other) { return other == node || has_link(std::minmax(node, other)); });
+    /// Returns the nodes of `list` to which `node` has one of the `links`, and that node itself.
+    [[nodiscard]] static nodes neighbours(node_id node, const nodes& list, const std::set<node_pair>& links) {
+        return keep_if(
+            list, [&](node_id other) { return other == node || links.contains(std::minmax(node, other)); });
     }
 
-    /// True if one of the nodes has links to enough others. A leader needs direct links to its majority.
-    [[nodiscard]] static bool can_gather(std::size_t majority, const nodes& list, const link_test& has_link) {
+    /// True if one of the nodes has links to enough others. A leader needs links to its majority.
+    [[nodiscard]] bool can_gather(std::size_t majority, const nodes& list) const {
         return std::ranges::any_of(
-            list, [&](node_id node) { return neighbours(node, list, has_link).size() >= majority; });
+            list, [&](node_id node) { return neighbours(node, list, links_).size() >= majority; });
     }
 
     /// Lowers the tolerated failures, and keeps the nodes from stopping on which the majority of `what` depends.
     void weigh(const quorum& needed, const std::string& what) {
         const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
-        const auto is_up = [this](node_pair ends) {
-            return links_.contains(ends) && !broken_links_.contains(ends);
-        };
-        // In a mesh that is partial by design, it is useless to wait for the other links.
-        const auto may_come_up = [&](node_pair ends) {
-            return links_.contains(ends) || broken_links_.contains(ends) || !has(needed.fit, ends.first) ||
-                   !has(needed.fit, ends.second);
-        };
-        // One node with links to all others must survive, too.
-        const nodes hubs = keep_if(
-            needed.fit, [&](node_id node) { return neighbours(node, needed.fit, is_up) == needed.fit; });
+        // One node with direct links to all others must survive, too.
+        const nodes hubs = keep_if(needed.fit, [&](node_id node) {
+            return neighbours(node, needed.fit, direct_links_) == needed.fit;
+        });
         health_.tolerated_failures =
             std::min({health_.tolerated_failures, spare, std::max<std::size_t>(hubs.size(), 1) - 1});
         // Waiting cannot save a majority that is lost already, or one that needs all of its nodes. A silent node may
@@ -202,16 +193,14 @@ private:
         for (const node_id node : needed.alive) {
             // Only a restart makes such a node fit, so it merely waits for a majority that has the data in memory.
             if (reports_.at(node).disk == disk_health::lost &&
-                can_gather(needed.majority(), remaining(without(needed.alive, needed.loading), node),
-                           is_up)) {
+                can_gather(needed.majority(), remaining(without(needed.alive, needed.loading), node))) {
                 continue;
             }
             if (const nodes left = remaining(needed.fit, node); left.size() < needed.majority()) {
                 forbid_stop(node,
                             fmt::format("{} would lose its majority, since {} down, behind or about to stop",
                                         what, subject(without(without(needed.all, left), {node}))));
-            } else if (!can_gather(needed.majority(), left, is_up) &&
-                       can_gather(needed.majority(), without(needed.all, {node}), may_come_up)) {
+            } else if (!can_gather(needed.majority(), left)) {
                 forbid_stop(node,
                             fmt::format("{} would lose its majority, since links between {} are missing",
                                         what, named(left)));
@@ -262,7 +251,7 @@ private:
         member.memory_max = report.memory_max;
         member.disk = report.disk;
         for (const link_report& each : report.links) {
-            member.links.push_back({each.peer, each.lag, each.lag_changes, each.roots});
+            member.links.push_back({each.peer, each.lag, each.lag_changes, each.roots, each.relay});
         }
     }
 
@@ -285,7 +274,7 @@ private:
             const std::string& why = known.empty() ? reports_.at(health_.asked).unanswered : known;
             return why.empty() ? why : " (" + why + ")";
         };
-        const auto add_absent = [&](const nodes& list, const char* state) {
+        const auto add_absent = [&](const nodes& list, const std::string& state) {
             if (!list.empty()) {
                 add(degraded, health_area::members, list.front(),
                     fmt::format("{} {}{}", subject(list), state, reason_for(list)));
@@ -300,7 +289,12 @@ private:
         }
         add_absent(ended, "down");
         add_absent(is_cut_off ? nodes() : unreached, "down or cut off");
-        add_absent(silent_, "linked, but silent: frozen, overloaded, or behind a network that drops packets");
+        const nodes asked_in_vain =
+            keep_if(silent_, [&](node_id node) { return find_link(health_.asked, node) != nullptr; });
+        add_absent(asked_in_vain,
+                   "linked, but silent: frozen, overloaded, or behind a network that drops packets");
+        add_absent(without(silent_, asked_in_vain),
+                   fmt::format("unreachable from node {}, but linked to other members", health_.asked));
     }
 
     void judge_node(node_id node, const health_report& report) {
@@ -334,28 +328,50 @@ private:
 
     // --- Links.
 
-    /// Only links that a node tries to have can be broken, since the mesh may be partial by design.
-    void list_links() {
-        for (const auto& [node, report] : reports_) {
-            for (const link_report& each : report.links) {
-                links_.emplace(std::minmax(node, each.peer));
-            }
-            for (const member_report& each : report.members) {
-                if (each.lacks_link && reports_.contains(each.node)) {
-                    broken_links_.emplace(std::minmax(node, each.node));
-                }
-            }
+    /// Returns null unless `from`, which has answered, reports a link to `to`.
+    [[nodiscard]] const link_report* find_link(node_id from, node_id to) const {
+        const health_report& report = reports_.at(from);
+        const auto found = std::ranges::lower_bound(report.links, to, {}, &link_report::peer);
+        return found != report.links.end() && found->peer == to ? &*found : nullptr;
+    }
+
+    /// Calls `visit` for each pair of the nodes in `list`, with the lower id first.
+    static void for_each_pair(const nodes& list, const std::function<void(node_id, node_id)>& visit) {
+        for (auto lower = list.begin(); lower != list.end(); ++lower) {
+            std::for_each(lower + 1, list.end(), [&](node_id higher) { visit(*lower, higher); });
         }
     }
 
+    /// Every member dials every other, so each link that is missing or relayed is a problem.
     void judge_links() {
+        const auto works = [this](node_id from, node_id to) {
+            return find_link(from, to) != nullptr &&
+                   std::ranges::count(reports_.at(from).silent_peers, to) == 0;
+        };
         std::map<node_id, nodes> broken;
-        for (const auto& [lower, higher] : broken_links_) {
-            broken[lower].push_back(higher);
-        }
+        std::map<std::pair<node_id, node_id>, nodes> relayed; // by the lower end, and the relay
+        const nodes answered = keep_if(ids_, [this](node_id node) { return reports_.contains(node); });
+        for_each_pair(answered, [&](node_id lower, node_id higher) {
+            if (!works(lower, higher) || !works(higher, lower)) {
+                broken[lower].push_back(higher);
+                return;
+            }
+            links_.emplace(lower, higher);
+            if (const node_id relay =
+                    std::max(find_link(lower, higher)->relay, find_link(higher, lower)->relay);
+                relay != 0) {
+                relayed[{lower, relay}].push_back(higher);
+            } else {
+                direct_links_.emplace(lower, higher);
+            }
+        });
         for (const auto& [node, peers] : broken) {
             add(degraded, health_area::links, node,
                 fmt::format("node {} has no link to {}, although they are running", node, named(peers)));
+        }
+        for (const auto& [way, peers] : relayed) {
+            add(degraded, health_area::links, way.first,
+                fmt::format("node {} reaches {} only through node {}", way.first, named(peers), way.second));
         }
         // Such an address is probably that of an absent member, if there is one.
         if (std::ranges::all_of(health_.members, &cluster_health::member::has_answered)) {
@@ -366,6 +382,26 @@ private:
                 }
             }
         }
+    }
+
+    /// Keeps the last node from stopping that has direct links to two members that have none to each other.
+    void protect_relays() {
+        const nodes alive = keep_if(ids_, [this](node_id node) { return is_alive(node); });
+        for_each_pair(alive, [&](node_id lower, node_id higher) {
+            if (direct_links_.contains({lower, higher})) {
+                return;
+            }
+            const nodes relays = neighbours(higher, neighbours(lower, alive, direct_links_), direct_links_);
+            for (const node_id node : relays) {
+                if (remaining(relays, node).empty()) {
+                    forbid_stop(
+                        node,
+                        fmt::format(
+                            "no other relay would be left between nodes {} and {}, which have no direct link",
+                            lower, higher));
+                }
+            }
+        });
     }
 
     void judge_lag() {
@@ -563,10 +599,9 @@ private:
     nodes ids_;
     /// The members that are linked to one that has answered, but have not answered themselves.
     nodes silent_;
-    /// The links that at least one of their ends has reported.
+    /// The links between members that both ends have reported, and those of them that need no relay.
     std::set<node_pair> links_;
-    /// The pairs of nodes that have answered, but lack a link that one of them tries to have.
-    std::set<node_pair> broken_links_;
+    std::set<node_pair> direct_links_;
     cluster_health health_;
 };
 

@@ -32,8 +32,6 @@ struct member_report {
     std::string address = {};
     /// See member_list::electorate().
     bool is_elector = true;
-    /// True if there is no link, although the reporting node dials the member, or has cut it off.
-    bool lacks_link = false;
     /// True if the member has said that it stops, or if its machine refuses connections. So it is not just cut off.
     bool has_ended = false;
     /// The reason why there is no link; empty if there is one, or if the reason is unknown.
@@ -44,6 +42,8 @@ struct link_report {
     static constexpr bool is_memberwise = true;
 
     node_id peer = 0;
+    /// See link_status::relay.
+    node_id relay = 0;
     net::nanoseconds lag{0};
     std::uint64_t lag_changes = 0;
     agreement roots = agreement::unknown;
@@ -91,7 +91,7 @@ struct keyspace_report {
     bool is_cache = false;
 };
 
-/// A report travels in pages. The first one comes at once, so that the nodes behind this one can be asked during its
+/// A report travels in pages. The first one comes at once, so that a node can ask its peers during its own
 /// tests. The later ones have only the members from `has_undelivered_writes` on.
 struct health_report {
     static constexpr bool is_memberwise = true;

@@ -47,9 +47,9 @@ struct health_json {
     }
 
     [[nodiscard]] static std::string of(const cluster_health::link& link) {
-        return fmt::format(R"({{"peer":{},"lag_seconds":{:.3f},"lag_changes":{},"roots":"{}"}})", link.peer,
-                           std::chrono::duration<double>(link.lag).count(), link.lag_changes,
-                           enumerator_name(link.roots, {"unknown", "equal", "different"}));
+        return fmt::format(R"({{"peer":{},"lag_seconds":{:.3f},"lag_changes":{},"roots":"{}","relay":{}}})",
+                           link.peer, std::chrono::duration<double>(link.lag).count(), link.lag_changes,
+                           enumerator_name(link.roots, {"unknown", "equal", "different"}), link.relay);
     }
 
     [[nodiscard]] static std::string of(const cluster_health::member& member) {

@@ -205,6 +205,9 @@ using telemetry::metric_writer;
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_link_info", "Always 1. The label 'software' has the peer's reported name and version.")
         .add({{"peer", peer}, {"software", link.software}}, 1);
+    out.gauge("phoenix_link_relayed",
+              "1 if the member in the label 'relay' carries the link, 0 if it is direct.")
+        .add({{"peer", peer}, {"relay", std::to_string(link.relay)}}, link.relay != 0 ? 1 : 0);
     out.gauge("phoenix_link_round_trip_seconds", "Median round-trip time of the last three pings.")
         .add(labels, link.round_trip);
     out.gauge("phoenix_link_window_used_bytes",

@@ -3,6 +3,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 
@@ -28,6 +29,13 @@ verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
         }
     }
     return reports;
+}
+
+/// Lets `relay` carry the link between two nodes.
+void relay_link(verdicts::detail::health_reports& reports, phoenix::node_id one, phoenix::node_id other,
+                phoenix::node_id relay) {
+    std::ranges::find(reports[one].links, other, &verdicts::detail::link_report::peer)->relay = relay;
+    std::ranges::find(reports[other].links, one, &verdicts::detail::link_report::peer)->relay = relay;
 }
 
 /// Returns a letter for each member: `y` if it may stop, otherwise `n`.
@@ -115,19 +123,44 @@ BOOST_AUTO_TEST_CASE(a_former_replica_keeps_the_last_copy_until_the_new_one_has_
 BOOST_AUTO_TEST_CASE(the_only_voter_that_reaches_both_others_may_not_stop) {
     for (const std::uint64_t size : {3U, 5U}) {
         auto reports = healthy_reports(size);
-        reports[3].members[1].lacks_link = true;
+        reports[3].silent_peers = {2};
         BOOST_TEST(stop_permissions(reports) == (size == 3 ? "nyy" : "yyyyy"));
         BOOST_TEST(judge_health(1, reports).tolerated_failures == (size == 3 ? 0U : 2U));
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_star_is_healthy_but_tolerates_no_failure) {
+BOOST_AUTO_TEST_CASE(a_relayed_link_is_a_warning_and_its_only_relay_may_not_stop) {
     auto reports = healthy_reports(3);
-    reports[2].links = reports[3].links = {{.peer = 1}};
-    BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");
-    BOOST_TEST(judge_health(1, reports).tolerated_failures == 0U);
-    // As in a pair, waiting would not help.
-    BOOST_TEST(stop_permissions(reports) == "yyy");
+    relay_link(reports, 2, 3, 1);
+    const verdicts::cluster_health health = judge_health(1, reports);
+    BOOST_TEST(to_string(health.level) == "degraded");
+    BOOST_TEST(health.summary == "node 2 reaches node 3 only through node 1");
+    BOOST_TEST(health.tolerated_failures == 0U);
+    BOOST_TEST(to_json(health).find(R"("relay":1)") != std::string::npos);
+    BOOST_TEST(stop_permissions(reports) == "nyy");
+    BOOST_TEST(health.members[0].stop_obstacle.find("between nodes 2 and 3") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_relay_may_stop_if_another_node_can_take_over) {
+    auto reports = healthy_reports(5);
+    relay_link(reports, 4, 5, 1);
+    relay_link(reports, 3, 5, 1);
+    BOOST_TEST(stop_permissions(reports) == "yyyyy");
+    reports[2].claims_stop = true;
+    BOOST_TEST(stop_permissions(reports) == "nyyyy");
+    reports[2].claims_stop = false;
+    // A relayed link cannot carry another one.
+    relay_link(reports, 2, 5, 1);
+    BOOST_TEST(stop_permissions(reports) == "nyyyy");
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_only_others_are_linked_to_is_named_as_unreachable) {
+    auto reports = healthy_reports(3);
+    reports.erase(3);
+    reports[1].links.pop_back();
+    BOOST_TEST(judge_health(1, reports).summary ==
+               "node 3 is unreachable from node 1, but linked to other members");
+    BOOST_TEST(stop_permissions(reports).starts_with("nn"));
 }
 
 BOOST_AUTO_TEST_CASE(one_of_two_hubs_may_not_stop_while_the_other_is_away) {
@@ -170,7 +203,6 @@ BOOST_AUTO_TEST_CASE(a_node_without_its_directory_may_not_stop_while_it_links_th
     BOOST_TEST(stop_permissions(reports).front() == 'y');
     reports[2].links.pop_back();
     reports[3].links.pop_back();
-    reports[2].members[2].lacks_link = true;
     BOOST_TEST(stop_permissions(reports).front() == 'n');
 }
 

@@ -177,6 +177,20 @@ BOOST_AUTO_TEST_CASE(a_hung_disk_of_an_idle_voter_is_named_and_keeps_the_others_
     BOOST_TEST(here.may_stop(2).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(a_relayed_link_is_named_and_its_relay_may_not_stop) {
+    judged_cluster here(true);
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    for (const std::size_t number : {1U, 2U, 3U}) {
+        BOOST_TEST(here.headline(number) == "degraded: node 1 reaches node 2 only through node 3");
+    }
+    BOOST_TEST(has_text(here.may_stop(3).reason, "no other relay would be left between nodes 1 and 2"));
+    here.world.heal(here.machine(1), here.machine(2));
+    here.world.run_for(15s);
+    BOOST_TEST(has_text(here.headline(1), "ok: "));
+    BOOST_TEST(here.may_stop(3).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(a_full_disk_is_named_if_only_the_raft_log_grows) {
     judged_cluster here(true);
     const std::size_t leader = here[1]->open_kv("map0").group().status().leader.node;

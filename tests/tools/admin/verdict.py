@@ -68,8 +68,9 @@ def check_cut_and_killed(cluster, operator, is_short):
     within(20, lambda: health_of(one)["tolerated_failures"] == 1, "three voters to tolerate a failure")
 
     set_link(one, "DOWN", two)
-    operator.sees(one, DEGRADED, "degraded: node 1 has no link to node 2")
-    expect(all(each["answered"] for each in health_of(one)["members"]), "expected node 2 to answer through node 3")
+    operator.sees(three, DEGRADED, "degraded: node 1 has no link to node 2")
+    operator.sees(one, DEGRADED, "degraded: node 2 is unreachable from node 1")
+    operator.is_told(three, 1, "no other relay would be left between nodes 1 and 2")
     set_link(one, "DOWN", three)
     operator.sees(one, DOWN, "down: node 1 is cut off from nodes 2, 3")
     if not is_short:
@@ -78,7 +79,7 @@ def check_cut_and_killed(cluster, operator, is_short):
         operator.sees(one, OK, "ok")
         three.process.send_signal(signal.SIGSTOP)
         status, text = operator.run("health", at=one)
-        expect(status != OK and re.match(r"\w+: node 3 is (linked, but silent|down or cut off)", text),
+        expect(status != OK and re.match(r"\w+: node 3 is (linked, but silent|unreachable|down or cut off)", text),
                f"expected the frozen peer to be named, found {text}")
         say(text.partition("\n")[0])
         three.process.send_signal(signal.SIGCONT)

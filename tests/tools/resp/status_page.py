@@ -57,7 +57,7 @@ def check_partition(browser, peers, screenshot):
     ask(one, "SET", "p:private-key", "private-value")
 
     ask(three, "PHOENIX.LINK", "DOWN", 1)
-    until_shown(browser, links={"1-2": "ok", "1-3": "missing", "2-3": "ok"})
+    until_shown(browser, links={"1-2": "ok", "1-3": "missing", "2-3": "unknown"})
     ask(three, "PHOENIX.LINK", "DOWN", 2)
     shown = until_shown(browser, level="! Degraded", margin="0 nodes may still fail", shards=[0, SHARDS, 0],
                         links={"1-2": "ok", "1-3": "missing", "2-3": "missing"}, has_leader=True)
@@ -111,6 +111,11 @@ def check_invented_reports(browser, peer):
         shown = until_shown(browser, summary=MARKUP, shards=shards, has_leader=not silent, fits=True,
                             nodes={str(id): "silent" if id == silent else "ok" for id in range(1, count + 1)})
         expect(list(shown["links"].values()).count("unknown") == count - 1, "expected no healthy link to a silent node")
+    relayed = invented(3, None)
+    relayed["members"][0]["links"][0]["relay"] = 3
+    browser.evaluate(f"window.fetch = async () => new Response(JSON.stringify({json.dumps(relayed)}))")
+    until_shown(browser, links={"1-2": "relayed", "1-3": "ok", "2-3": "ok"})
+    expect("to 2 via 3" in browser.evaluate("document.body.innerText"), "expected the page to name the relay")
     injected = "document.body.append(Object.assign(document.createElement('style'), {textContent: 'h1 {top: 1px}'}))"
     open_page(browser, peer)
     expect(browser.evaluate(f"{injected}; document.styleSheets.length") == 1, "expected the policy to block a foreign style")

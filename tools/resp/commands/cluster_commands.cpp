@@ -102,6 +102,7 @@ void write(reply_writer& reply, const replication::link_status& link) {
         .add("address", link.address)
         .add("software", link.software)
         .add("dialled", link.dialled)
+        .add("relay", link.relay)
         .add("protection", replication::to_string(link.protection))
         .add("round_trip_us", static_cast<std::uint64_t>(link.round_trip.count() / 1000))
         .add("received_bytes", link.received_bytes)
@@ -237,10 +238,10 @@ void write(reply_writer& reply, const replication::logged_update& update) {
 }
 
 [[nodiscard]] std::string describe_link(const replication::link_status& link) {
-    return fmt::format(
-               ",unacknowledged_bytes={},window_bytes={},round_trip_us={},sent_bytes={},received_bytes={}",
-               link.unacknowledged_bytes, link.window_bytes, microseconds_of(link.round_trip),
-               link.totals.sent_bytes, link.totals.received_bytes) +
+    return fmt::format(",unacknowledged_bytes={},window_bytes={},round_trip_us={},sent_bytes={},received_"
+                       "bytes={},relay={}",
+                       link.unacknowledged_bytes, link.window_bytes, microseconds_of(link.round_trip),
+                       link.totals.sent_bytes, link.totals.received_bytes, link.relay) +
            describe_transfer("transfer_out", link.outgoing_transfer) +
            describe_transfer("transfer_in", link.incoming_transfer);
 }

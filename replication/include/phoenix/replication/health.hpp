@@ -5,7 +5,7 @@
 //
 //   const result<> allowed = co_await request_stop(node);       // before a planned restart
 //
-// The node asks all members for their reports, through other members where it has no link. Nothing is sent unless
+// The node asks the linked members for their reports, and names the others as absent. Nothing is sent unless
 // somebody asks. A report has outcomes, not predictions: the error that a write would get, the time for which records have
 // waited for the disk, and the result of a test in each Raft group. Call the functions on the loop's thread. The node must outlive their tasks.
 #pragma once
@@ -54,6 +54,8 @@ struct cluster_health {
         net::nanoseconds lag{0};
         std::uint64_t lag_changes = 0;
         agreement roots = agreement::unknown;
+        /// The member that carries the link; 0 for a direct link.
+        node_id relay = 0;
     };
 
     struct member {
@@ -105,7 +107,7 @@ struct cluster_health {
     /// One sentence: the first problem and the outage that follows it, or that all is well.
     std::string summary = {};
     /// The number of further nodes, whichever they are, that can fail before a Raft group, a shard or the members lose
-    /// their majority. A healthy cluster of one or two nodes has 0. In a partial mesh, this is a lower bound.
+    /// their majority. A healthy cluster of one or two nodes has 0. With relayed links, this is a lower bound.
     std::size_t tolerated_failures = 0;
     /// Causes, such as a dead member or a full disk, come before their consequences.
     std::vector<problem> problems = {};
@@ -123,7 +125,7 @@ struct cluster_health {
 /// Asks whether this node may stop now; it does not stop the node. The result is `rejected`, with errc::unavailable and
 /// the reason, if that would take away a majority or a last copy, and waiting could help. So the majority of a pair, or
 /// one that is lost already, is no obstacle. Unless it is the only member, a node without a disk cannot stop with the
-/// only copy of a shard: it must leave.
+/// only copy of a shard: it must leave. The only possible relay between two members cannot stop either.
 ///
 /// The stop is also refused while a write that this node had at the call is neither on its own disk, nor at a peer that
 /// stays. Its own disk is enough, since the write returns with the node. The call takes at most twice the timeout.
