@@ -2,7 +2,6 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../support/test_cluster.hpp"
-#include "../telemetry/scrape.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -32,13 +31,6 @@ struct star : test_cluster {
     }
 
     [[nodiscard]] const test_node& hub() const { return at(size + 1); }
-
-    /// Returns the average number of frames that a protocol of the hub has sent on a link.
-    [[nodiscard]] double frames_of(const std::string& name) const {
-        return scrape(*hub()).value("phoenix_protocol_frames_total",
-                                    {{"direction", "out"}, {"protocol", name}}) /
-               size;
-    }
 };
 
 } // namespace
