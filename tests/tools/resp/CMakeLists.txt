@@ -27,6 +27,11 @@ foreach(judge IN ITEMS stalled_clients wire_small_peer_blocks_collection)
 endforeach()
 phoenix_command_test(tools/resp/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
   "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:phoenix-peer>" --rounds 3)
+set(broken_link "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/broken_link.py" "$<TARGET_FILE:phoenix-peer>"
+  --agent-node "$<TARGET_FILE:agent_node>" --short)
+phoenix_command_test(tools/resp/broken_link ${broken_link})
+phoenix_command_test(tools/resp/broken_link_tls ${broken_link} --tls)
+set_tests_properties(tools/resp/broken_link tools/resp/broken_link_tls PROPERTIES SKIP_RETURN_CODE 77 COST 10)
 phoenix_command_test(tools/resp/baseline "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/baseline.py"
   "$<TARGET_FILE:phoenix-peer>" --agent-node "$<TARGET_FILE:agent_node>")
 set_tests_properties(tools/resp/baseline PROPERTIES COST 10)

@@ -1,4 +1,4 @@
-"""The peers of endurance.py. Each has a network namespace of its own, so that any two can be cut off from each other."""
+"""Peers that each have a network namespace of their own, so that any two can be cut off from each other."""
 
 import http.client
 import itertools
@@ -36,7 +36,7 @@ def until(done, what):
 
 
 class Peer(Process):
-    def __init__(self, cluster, number):
+    def __init__(self, cluster, number, size=SIZE, has_tls=True):
         self.number, self.address, self.link = number, f"10.77.0.{number + 1}", f"peer{number}"
         self.listen = f"{self.address}:{LISTEN}"
         self.sandbox = subprocess.Popen([*ENDS_WITH_US, "unshare", "--net", "sh", "-c", "echo; exec sleep inf"],
@@ -46,13 +46,15 @@ class Peer(Process):
         run("ip", "link", "add", "name", self.link, "up", "master", "pods", "type", "veth",
             "peer", "name", "eth0", "netns", self.sandbox.pid)
         run(*self.inside, "sh", "-ec", f"ip link set dev lo up; ip address add {self.address}/24 dev eth0; ip link set dev eth0 up")
-        certificates = cluster.folder / "certificates"
-        certify(certificates, f"node{number}=phoenix://{cluster.name}/node/{number}")
         self.plain = [*self.inside, cluster.program, "--id", number, "--cluster", cluster.name, "--secret-file", cluster.secret_file,
                       "--listen", self.listen, "--resp", f"{self.address}:{RESP}", "--metrics", f"{self.address}:{METRICS}",
-                      "--data", cluster.folder / f"data{number}", "--bootstrap-expect", SIZE, "--placed-prefix", "p:",
-                      "--requirepass-file", cluster.folder / "password", "--node-authorities", certificates / "authority.crt",
-                      "--node-certificate", certificates / f"node{number}.crt", "--node-key", certificates / f"node{number}.key"]
+                      "--data", cluster.folder / f"data{number}", "--bootstrap-expect", size, "--placed-prefix", "p:",
+                      "--requirepass-file", cluster.folder / "password"]
+        if has_tls:
+            certificates = cluster.folder / "certificates"
+            certify(certificates, f"node{number}=phoenix://{cluster.name}/node/{number}")
+            self.plain += ["--node-authorities", certificates / "authority.crt", "--node-certificate",
+                           certificates / f"node{number}.crt", "--node-key", certificates / f"node{number}.key"]
         super().__init__(f"peer {number}", [], RESP, cluster.folder / f"peer-{number}.log")
         self.is_leaving = False
         cluster.others.append(self)
@@ -104,6 +106,12 @@ class Peer(Process):
 
     def heal(self, other):
         run(*self.inside, "ip", "neighbour", "delete", other.address, "dev", "eth0")
+
+    def remove_namespace(self):
+        """Frees the address for another peer with this number."""
+        run("ip", "link", "delete", "dev", self.link)
+        self.sandbox.kill()
+        self.sandbox.wait()
 
 
 class Members:

@@ -23,5 +23,10 @@ foreach judge : ['stalled_clients', 'wire_small_peer_blocks_collection']
 endforeach
 test('tools/resp/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
   timeout: 300, suite: 'peers')
+foreach name, flags : {'broken_link': [], 'broken_link_tls': ['--tls']}
+  test('tools/resp/' + name, python,
+    args: ['-B', files('broken_link.py'), phoenix_peer, '--agent-node', agent_node, '--short'] + flags, timeout: 300,
+    suite: 'peers', is_parallel: false)
+endforeach
 test('tools/resp/baseline', python, args: ['-B', files('baseline.py'), phoenix_peer, '--agent-node', agent_node],
   timeout: 300, suite: 'peers', is_parallel: false)

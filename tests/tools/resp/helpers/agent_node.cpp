@@ -1,6 +1,6 @@
-// One of three nodes for agent_kills.py. Prints the entries of two logs, and then appends to them until it is killed.
+// One of three nodes for the tests. Prints the entries of two logs, and then appends to them until it is killed.
 //
-//   agent_node ID FOLDER PORT PORT PORT
+//   agent_node ID FOLDER [HOST:]PORT [HOST:]PORT [HOST:]PORT
 //
 // Commands on standard input are lines: `show` prints "has FIELD ENTRY..." for both logs, as the whole cluster has
 // them. `write FIRST` appends FIRST, FIRST + 1, ... to both logs, and prints "done FIELD ENTRY" for each acknowledged
@@ -118,7 +118,7 @@ net::task<> obey(replication::node* self, agents::agent<books>* agent) {
 
 int main(int count, char** words) {
     if (count != 6) {
-        std::cerr << "usage: agent_node ID FOLDER PORT PORT PORT\n";
+        std::cerr << "usage: agent_node ID FOLDER [HOST:]PORT [HOST:]PORT [HOST:]PORT\n";
         return 2;
     }
     replication::node_options options;
@@ -129,7 +129,8 @@ int main(int count, char** words) {
     options.members = {1, 2, 3};
     options.field_shards = 4;
     for (int at = 3; at < count; ++at) {
-        options.peers.push_back(std::string("127.0.0.1:") + words[at]);
+        const std::string address = words[at];
+        options.peers.push_back(address.find(':') != std::string::npos ? address : "127.0.0.1:" + address);
     }
     options.listen = net::endpoint::parse(options.peers.at(options.id - 1));
     net::loop loop;
