@@ -92,6 +92,7 @@ std::string buggy_process::key_of(std::uint64_t writer, std::uint64_t number) co
 void buggy_process::change_object() {
     const std::string key = key_of(id_, loop_.random() % 6);
     auto object = node_.open<text_set>(key);
+    ledger_.writers.insert(node_.self());
     if (loop_.random() % 4 == 0) {
         // A removal covers only the elements that this node has.
         const text_set seen = replication::unstable::objects(node_).read<text_set>(key);
@@ -209,6 +210,7 @@ net::task<std::string> buggy_process::cause_repair() {
     replication::object_store& objects = replication::unstable::objects(node_);
     text_set state;
     state.add(objects.self(), "unsent");
+    ledger_.writers.insert(objects.self());
     objects.join_state(objects.types().at<text_set>().id(), key_of(id_, 10 + ++ledger_.last_value),
                        crdt::encode(state));
     node_.admin().repair_now();
@@ -241,6 +243,30 @@ std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger
     return is_present ? "" : "lacks the presence entry of node " + std::to_string(writer);
 }
 
+std::size_t buggy_process::count_forged_tombstones() const {
+    const replication::object_store& objects = replication::unstable::objects(node_);
+    std::size_t count = 0;
+    for (std::size_t index = 0; (index = objects.table().find_removed(index)) != replication::no_index;
+         ++index) {
+        const replication::stored_object& object = *objects.table().find_at(index);
+        if (object.type().id() != objects.types().at<text_set>().id() ||
+            object.key().starts_with(sound_mark)) {
+            continue;
+        }
+        crdt::byte_writer state;
+        object.write_state(state);
+        bool is_forged = false;
+        crdt::decode<text_set>(state.take())
+            .context()
+            .for_each_interval(
+                [&](const crdt::replica_id& writer, std::uint64_t /*first*/, std::uint64_t /*last*/) {
+                    is_forged = is_forged || !ledger_.writers.contains(writer);
+                });
+        count += is_forged ? 1 : 0;
+    }
+    return count;
+}
+
 std::string buggy_process::find_fault() {
     if (node_.is_loading()) {
         return "is loading";
@@ -262,7 +288,7 @@ std::string buggy_process::find_fault() {
     if (status.is_fenced || status.links.size() + 1 != ledger_.sound.size()) {
         return "is fenced, or lacks a link";
     }
-    if (status.gc.removed_objects > 0) {
+    if (status.gc.removed_objects > count_forged_tombstones()) {
         return "forgets no removals, because of node " + std::to_string(status.gc.blocked_by);
     }
     const auto now_us = static_cast<std::uint64_t>(loop_.wall_now().time_since_epoch() / 1us);

@@ -33,6 +33,8 @@ struct buggy_ledger {
     };
 
     std::map<std::uint64_t, writes> sound;
+    /// The processes that have really written ordinary sets.
+    std::set<crdt::replica_id> writers;
     std::uint64_t last_value = 0;
     /// While this is set, all clients write. Otherwise, each writes until it has succeeded once in this `round`.
     bool is_busy = false;
@@ -63,6 +65,9 @@ private:
         std::uint64_t round = 0;
         std::string failure = "no answer";
     };
+
+    /// Counts the removed objects that have a dot of a made-up process. No watermark ever covers such a dot.
+    [[nodiscard]] std::size_t count_forged_tombstones() const;
 
     [[nodiscard]] net::task<> repeat(std::string name, step next, net::nanoseconds pause);
     [[nodiscard]] net::task<std::string> use_objects();

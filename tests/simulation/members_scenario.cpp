@@ -6,13 +6,15 @@
 // Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved.
 //
 // If the plan damages data silently, it does so on the disk of one node that cannot vote. A damaged voter counts as a
-// lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters.
+// lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters. If most other
+// members have lost their objects, too, the damaged node asks for a repair of its directory, and gets it.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -56,6 +58,8 @@ struct member_machine : test_node {
     bool can_vote = false;
     bool keeps_data = false;
     bool has_damaging_disk = false;
+    /// True if the operator repairs the directory before the next process starts.
+    bool needs_repair = false;
     /// False until the machine is switched on, and after it has left.
     bool is_wanted = false;
     bool is_isolated = false;
@@ -128,6 +132,8 @@ public:
     [[nodiscard]] net::sim::world& world() noexcept { return world_; }
 
     [[nodiscard]] std::uint64_t writes() const noexcept { return ledger_.writes(); }
+
+    [[nodiscard]] std::uint64_t repairs() const noexcept { return repairs_; }
 
     [[nodiscard]] const std::string& violation() const noexcept { return judge_.violation(); }
 
@@ -218,6 +224,12 @@ private:
             co_await ensure_directory("/raft");
             const std::string data = own.data_directory();
             co_await ensure_directory(data);
+        }
+        if (own.needs_repair) {
+            const std::string data = own.data_directory();
+            [[maybe_unused]] const auto found = co_await replication::repair_directory(data);
+            own.needs_repair = false;
+            ++repairs_;
         }
         configure(own);
     }
@@ -452,6 +464,9 @@ private:
         });
         if (is_shut_out(own)) {
             empty_banned(own);
+        } else if (own.has_damaging_disk && asks_for_repair(*own)) {
+            own.needs_repair = true;
+            restart(own, false, false);
         } else if (own->admin().is_fenced() || (own.process->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, or all other voters have left while it was leaving.
             restart(own, false, false);
@@ -572,6 +587,7 @@ private:
     ledger ledger_;
     members_judge judge_;
     bool is_writing_ = true;
+    std::uint64_t repairs_ = 0;
     /// The writes that were confirmed to be on their node's disk.
     crdt::version_vector durable_;
     /// For each origin of which some batches have been without a running holder: the last batch before those.
@@ -593,6 +609,7 @@ net::sim::outcome run_members(const net::sim::run_options& options) {
     net::sim::outcome found = net::sim::conclude(nodes.world(), nodes.heal());
     found.about = nodes.describe();
     found.operations = nodes.writes();
+    found.tallies["repaired_directories"] = nodes.repairs();
     found.healing = nodes.world().elapsed() - calm_since;
     return found;
 }

@@ -126,4 +126,9 @@ public:
     [[nodiscard]] net::sim::outcome conclude() { return net::sim::conclude(world, failure_); }
 };
 
+/// True if a damaged node reports that only repair_directory() can end its loading.
+[[nodiscard]] inline bool asks_for_repair(replication::node& node) {
+    return node.admin().loading_obstacle().find("waiting will not help") != std::string::npos;
+}
+
 } // namespace phoenix::simulation

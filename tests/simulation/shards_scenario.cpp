@@ -10,6 +10,7 @@
 // collected. No durable write may be lost, nothing removed may return, and no increment may count twice. All of this
 // must hold again after a last loss of power.
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "scenarios.hpp"
@@ -59,6 +60,8 @@ struct shard_machine : placed_machine {
     /// These two apply while the machine is away.
     bool is_switched_off = false;
     bool loses_disk = false;
+    /// True if the operator repairs the directory before the next process starts.
+    bool needs_repair = false;
     /// True if the node has begun to leave since it got its present disk.
     bool may_have_left = false;
     /// The number of checked removals of a lost machine that were refused.
@@ -156,6 +159,9 @@ private:
         made.types.add<shards_ledger::element_set>();
         configure(made.options);
         configure_members();
+        made.prepare = [&made, usual = made.prepare] {
+            return made.needs_repair ? repair(&made) : usual();
+        };
         made.spawn_clients = [this, &made](net::scope& children) {
             const shards_ledger::client client = ledger_.connect(made);
             children.spawn(use(made, client));
@@ -167,6 +173,11 @@ private:
             ledger_.disconnect(made);
         };
         made.emptied_at = ledger_.now();
+    }
+
+    [[nodiscard]] static net::task<> repair(shard_machine* own) {
+        [[maybe_unused]] const auto found = co_await replication::repair_directory(own->options.directory);
+        own->needs_repair = false;
     }
 
     void configure(replication::node_options& options) {
@@ -506,6 +517,24 @@ private:
         }
     }
 
+    /// A node that joins beside a damaged one cannot be told from an emptied member. With enough of them, the damaged
+    /// node lacks witnesses although nothing is lost. It must not ask for a repair while enough founders are left.
+    void repair_if_asked() {
+        for (shard_machine& own : cluster_) {
+            const auto is_other_founder = [&own](const shard_machine& each) {
+                return &each != &own && each.options.id <= shards_founders && !each.may_have_left &&
+                       each.volume == 0;
+            };
+            const auto founders = static_cast<std::size_t>(std::ranges::count_if(cluster_, is_other_founder));
+            if (own.is_running() && asks_for_repair(*own) &&
+                2 * founders < cluster_.size() - count(machine_stage::left)) {
+                ++tallies_["repaired_directories"];
+                own.needs_repair = true;
+                world_.kill(own.machine());
+            }
+        }
+    }
+
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
         return own->admin().is_fenced() || own->admin().options().members != own.options.members;
     }
@@ -560,6 +589,7 @@ private:
     void converge() {
         ledger_.fail(cluster_.repeat(shards_healing_max, [this] {
             accept_losses();
+            repair_if_asked();
             attend();
             pass(250ms);
             return ledger_.failure().empty() ? find_unfinished() : "";

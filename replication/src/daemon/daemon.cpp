@@ -6,6 +6,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/health.hpp>
 
 #include "daemon/command_line.hpp"
@@ -19,7 +20,6 @@
 #include <algorithm>
 #include <bit>
 #include <csignal>
-#include <filesystem>
 #include <iostream>
 #include <optional>
 #include <sstream>
@@ -162,9 +162,6 @@ void daemon_run::run() {
     (void)std::signal(SIGPIPE, SIG_IGN);
     // A daemon must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
     (void)std::signal(SIGHUP, SIG_IGN);
-    if (!options_.node.directory.empty()) {
-        std::filesystem::create_directories(options_.node.directory);
-    }
     net::loop here(options_.loop);
     // Clients may choose the keys, so the hash function needs a secret seed.
     std::uint64_t seed = 0;
@@ -185,6 +182,9 @@ int daemon_run::finish(int usual) const {
 }
 
 net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
+    if (!options_.node.directory.empty()) {
+        co_await create_durable_directory(options_.node.directory);
+    }
     std::unique_ptr<node> hosted;
     const auto open_node = [&] {
         hosted = options_.make_node ? options_.make_node(here, options_.node)

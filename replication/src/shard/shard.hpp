@@ -391,6 +391,8 @@ private:
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     read_tracker::poll witnesses_;
+    /// True if every member that missing_witnesses() has named is linked, but cannot vouch for its data.
+    bool are_witnesses_lost_ = false;
     update_log updates_;
     net::event batch_filled_;
     net::event unthrottled_;

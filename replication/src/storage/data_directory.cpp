@@ -53,6 +53,28 @@ net::task<> discard_file(std::string path) {
     }
 }
 
+net::task<> create_durable_directory(std::string path) {
+    while (path.size() > 1 && path.back() == '/') {
+        path.pop_back();
+    }
+    const std::string parent = directory_of(path);
+    for (bool has_tried_parent = false;; has_tried_parent = true) {
+        try {
+            co_await net::create_directory(path);
+            break;
+        } catch (const std::system_error& e) {
+            if (e.code() == std::errc::file_exists) {
+                co_return;
+            }
+            if (e.code() != std::errc::no_such_file_or_directory || has_tried_parent || parent == path) {
+                throw;
+            }
+        }
+        co_await create_durable_directory(parent);
+    }
+    co_await net::sync_directory(parent);
+}
+
 net::task<net::file> lock_directory(std::string directory) {
     std::optional<net::file> lock;
     try {

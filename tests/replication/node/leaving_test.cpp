@@ -132,6 +132,28 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     BOOST_TEST(listed_by(here.add_host(memory, &here[3])) == (ids{2, 3, 4}));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_has_left_if_a_closing_reaches_it_instead_of_the_new_list) {
+    lab here;
+    here.bootstrap({disk, memory});
+    const test_node& leaver = here[3];
+    put(leaver, "last");
+    // The request reaches the leader, which can commit it only after the node is cut off.
+    here.world.stall_disk(here.machine(2), 500ms);
+    std::optional<result<std::uint64_t>> left;
+    here.spawn(leaver, list_of(leaver).leave(120s), &left);
+    here.world.run_for(400ms);
+    here.world.isolate(leaver.machine());
+    here.world.run_for(30s);
+    BOOST_TEST_REQUIRE(listed_by(here[1]) == (ids{1, 2}));
+    BOOST_TEST_REQUIRE(!left.has_value());
+
+    here.world.rejoin(leaver.machine());
+    here.world.run_for(30s);
+    BOOST_TEST(listed_by(leaver) == (ids{1, 2, 3}));
+    BOOST_TEST(left.value().is_ok(), left->reason);
+    BOOST_TEST(holds(here[1], "last"));
+}
+
 BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
     step_recorder recorder;
     lab here;

@@ -101,6 +101,7 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
         wanted_.reset();
     }
     next_ = stalls_.next();
+    has_drained_sources_ = has_drained_sources_ && lacks_evidence;
     is_blocked_ = must_wait && waited_;
     if (is_blocked_) {
         return false;
@@ -127,6 +128,11 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
                 wanted_->merge(link.has);
             }
         }
+    }
+    if (lacks_evidence && wanted_->leq(acks_.joined())) {
+        // A damaged node needs more than one source, so it can be blocked beside an open peer.
+        has_drained_sources_ = has_drained_sources_ || waited_;
+        next_ = waited_ ? next_ : std::min(next_, links_due(named));
     }
     return !lacks_evidence && wanted_->leq(acks_.joined());
 }

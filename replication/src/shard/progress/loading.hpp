@@ -38,7 +38,7 @@ public:
                                bool needs_open_peer = false, bool lacks_evidence = false);
 
     /// True if the wait for links has reached its time limit, and the node keeps loading although no data is on its way.
-    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
+    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_ || has_drained_sources_; }
 
     void link_down(const peer_link& gone);
 
@@ -73,6 +73,8 @@ private:
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;
     bool is_blocked_ = false;
+    /// True if the wait for links is over, and evidence is still missing although this node has had all data of its peers.
+    bool has_drained_sources_ = false;
     /// How often the link to each process has broken since the start.
     std::map<crdt::replica_id, std::size_t> breaks_;
     /// The batches that the peers with broken links had. Cleared when the wait for links reaches its time limit.

@@ -3,12 +3,15 @@
 //
 // By default, a sample of the damage is tried. PHOENIX_TEST_CASES=200 tries all single faults, and 200 pairs. With an
 // even PHOENIX_TEST_SEED, Raft manages the member list.
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/health.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
@@ -235,6 +238,10 @@ private:
     std::uint64_t written_ = 0;
 };
 
+[[nodiscard]] net::task<> repair_data() {
+    [[maybe_unused]] const directory_report found = co_await repair_directory("/data");
+}
+
 /// Returns each kind of damage to each file of node 2.
 [[nodiscard]] damages list_damage(std::uint64_t seed) {
     damage_lab lab(seed, 3);
@@ -369,6 +376,71 @@ BOOST_AUTO_TEST_CASE(an_emptied_node_is_no_witness_for_a_damaged_one) {
         BOOST_TEST(!lab.is_open(2));
         BOOST_TEST(lab[2]->admin().loading_obstacle().find("/data/segment-") != std::string::npos);
         BOOST_TEST((lab.await(3, check_health(*lab[3])).level != health_level::ok));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_node_beside_open_peers_says_whether_waiting_can_help) {
+    for (const std::uint64_t seed : {1U, 2U}) {
+        damage_lab lab(seed, 3);
+        lab.settle();
+        lab.write_rounds(3);
+        lab.world.run_for(2s);
+        for (const node_id id : {3, 2, 1}) {
+            lab.stop(id);
+        }
+        lab.delete_files(1, "/data/");
+        lab.delete_files(2, "/data/segment-");
+        lab.start(3);
+        lab.world.run_for(3s);
+        BOOST_TEST_REQUIRE(lab.is_open(3));
+        lab.start(2);
+        lab.world.run_for(5s);
+        BOOST_TEST(lab[2].has_said("keeps loading, because its data is damaged"));
+        BOOST_TEST(lab[2].has_said("waits for intact data from node 1"));
+        BOOST_TEST(!lab[2].has_said("waiting will not help"));
+
+        lab.start(1);
+        lab.world.run_for(10s);
+        BOOST_TEST(lab[2].has_said("waiting will not help"));
+        BOOST_TEST(lab[2]->status().loading_obstacle.ends_with("emptied or damaged: node 1"));
+
+        lab.stop(2);
+        lab[2].prepare = [] {
+            return repair_data();
+        };
+        lab.start(2);
+        lab.world.run_for(10s);
+        BOOST_TEST(lab.is_open(2));
+        BOOST_TEST(lab.await(2, lab.store(2).read(state_kind::object, "0")).value_or(0) == 3U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_node_whose_peers_all_wait_for_its_data_says_that_waiting_will_not_help) {
+    damage_lab lab(1, 2);
+    lab.settle();
+    lab.write_rounds(3);
+    lab.stop(1);
+    lab.stop(2);
+    lab.delete_files(1, "/data/");
+    lab.delete_files(2, "/data/segment-");
+    lab.start_machines();
+    lab.world.run_for(10s);
+    BOOST_TEST((!lab.is_open(1) && !lab.is_open(2)));
+    BOOST_TEST(lab[2].has_said("waiting will not help"));
+}
+
+BOOST_AUTO_TEST_CASE(a_new_directory_and_its_new_ancestors_survive_a_loss_of_power) {
+    for (std::uint64_t seed = 1; seed <= 8; ++seed) {
+        test_cluster lab(seed);
+        lab.add_mesh(1);
+        lab.settle();
+        lab.await(1, create_durable_directory("/var/lib/tea/"));
+        lab.await(1, create_durable_directory("/var/lib/tea"));
+        lab.world.lose_power(lab.machine(1));
+        lab.world.run_for(100ms);
+        lab.world.start(lab.machine(1));
+        lab.settle();
+        BOOST_TEST(lab.await(1, net::list_directory("/var/lib")) == std::vector<std::string>{"tea"});
     }
 }
 

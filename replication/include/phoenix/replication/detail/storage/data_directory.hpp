@@ -39,6 +39,10 @@ struct snapshot_head {
 /// Removes an unfinished file, even if the task is cancelled. Ignores errors, so that they hide no earlier one.
 [[nodiscard]] net::task<> discard_file(std::string path);
 
+/// Creates a directory and its missing ancestors, unless it exists. Syncs the parent of each new one: otherwise, a loss of
+/// power could remove the directory with all the files that were synced in it.
+[[nodiscard]] net::task<> create_durable_directory(std::string path);
+
 /// Locks a node's directory until the result is destroyed. Throws errc::storage_in_use if it is locked already.
 [[nodiscard]] net::task<net::file> lock_directory(std::string directory);
 
