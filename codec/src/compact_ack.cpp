@@ -8,27 +8,26 @@
 #include <limits>
 #include <utility>
 
+#include <delta_generated.h>
+
 namespace phoenix::codec {
 
 namespace {
 
-/// The first number of a message: the phase in the lowest two bits, and these flags.
+/// The first number of a message: the phase in the lowest two bits, these flags, and a bit for each field that follows.
 namespace head_bits {
 constexpr std::uint64_t phase = 3;
-constexpr std::uint64_t tells_more = 4;
-constexpr std::uint64_t has_probes = 8;
-constexpr std::uint64_t has_stamp = 16;
-constexpr int count = 5;
+constexpr std::uint64_t has_more = 4;
+constexpr std::uint64_t wants_times = 8;
+constexpr std::uint64_t first_field = 16;
 } // namespace head_bits
 
-/// The number that follows the identity of a row: these flags, and above them the number of vector entries.
-namespace row_bits {
-constexpr std::uint64_t times = 3;
-constexpr std::uint64_t new_times = 1;
-constexpr std::uint64_t same_times = 2;
-constexpr std::uint64_t tells_neighbours = 4;
-constexpr int count = 3;
-} // namespace row_bits
+[[nodiscard]] std::uint32_t narrow(std::string_view where, std::uint64_t number) {
+    if (number > std::numeric_limits<std::uint32_t>::max()) {
+        detail::refuse(where, "a number of 32 bits", number);
+    }
+    return static_cast<std::uint32_t>(number);
+}
 
 } // namespace
 
@@ -64,74 +63,45 @@ private:
 // --- Writing.
 
 frame ack_compactor::compact(const ack& message, const limits& bounds) {
-    if (message.empty_hops != 0) {
-        return {};
+    const detail::ack_fields fields{message.latest.wall_us, message.latest.logical, message.joined_us,
+                                    message.stable_us,      message.asks,           message.answers,
+                                    message.links,          message.empty_hops,     message.rival,
+                                    message.rival_us};
+    std::uint64_t head = static_cast<std::uint64_t>(message.phase) |
+                         (message.has_more ? head_bits::has_more : 0) |
+                         (message.wants_times ? head_bits::wants_times : 0);
+    for (std::size_t index = 0; index < fields.size(); ++index) {
+        head |= fields[index] != previous_[index] ? head_bits::first_field << index : 0;
     }
-    const bool has_probes = message.asks != 0 || message.answers != 0;
-    const bool has_stamp = message.latest != stamp();
     payload_.clear();
-    write(static_cast<std::uint64_t>(message.phase) | (message.tells_more ? head_bits::tells_more : 0) |
-          (has_probes ? head_bits::has_probes : 0) | (has_stamp ? head_bits::has_stamp : 0) |
-          message.peers.size() << head_bits::count);
-    if (has_probes) {
-        write(message.asks);
-        write(message.answers);
+    write(head);
+    for (std::size_t index = 0; index < fields.size(); ++index) {
+        if (fields[index] != previous_[index]) {
+            write(fields[index]);
+        }
     }
-    if (has_stamp) {
-        write(message.latest.wall_us);
-        write(message.latest.logical);
-    }
-    for (const peer_ack& each : message.peers) {
-        write_row(each);
+    previous_ = fields;
+    write(message.has.size());
+    for (const vector_entry& each : message.has) {
+        write_identity(each.origin);
+        write(each.number);
     }
     return frame::of(frame_kind::compact_ack, lane::control, payload_, bounds);
 }
 
-frame ack_compactor::compact_if_large(frame original, const limits& bounds) {
-    // An ack of this size has one entry, and a writer may be waiting for it.
-    constexpr std::size_t receipt_bytes_max = 144;
+frame ack_compactor::compact_unless_receipt(frame original, const limits& bounds) {
+    const auto& flat = *flatbuffers::GetRoot<wire::Ack>(original.payload().data());
+    const bool is_receipt = flat.joined_us() == 0 && (flat.has() == nullptr || flat.has()->size() <= 1);
     // An ack with very large numbers grows in its compact form, though to less than twice its size.
-    if (const std::size_t bytes = original.payload().size();
-        bytes <= receipt_bytes_max || bytes > bounds.frame_bytes_max / 2) {
+    if (is_receipt || original.payload().size() > bounds.frame_bytes_max / 2) {
         return original;
     }
-    decode_trusted(original.payload(), decoded_);
-    frame compacted = compact(decoded_, bounds);
-    return compacted.empty() ? std::move(original) : std::move(compacted);
+    return compact(ack::read(original.payload(), bounds), bounds);
 }
 
-void ack_compactor::write_row(const peer_ack& row) {
-    detail::ack_slot* const slot = write_identity(row.about);
-    std::uint64_t times = 0;
-    if (row.joined_us != 0 || row.stable_us != 0) {
-        const bool is_same =
-            slot != nullptr && slot->joined_us == row.joined_us && slot->stable_us == row.stable_us;
-        times = is_same ? row_bits::same_times : row_bits::new_times;
-    }
-    write(times | (row.tells_neighbours ? row_bits::tells_neighbours : 0) |
-          row.has.size() << row_bits::count);
-    if (times == row_bits::new_times) {
-        write(row.joined_us);
-        write(row.stable_us);
-        if (slot != nullptr) {
-            *slot = {row.about, row.joined_us, row.stable_us};
-        }
-    }
-    for (const vector_entry& each : row.has) {
-        write_identity(each.origin);
-        write(each.number);
-    }
-    if (row.tells_neighbours) {
-        write(row.neighbours.size());
-        for (const std::uint64_t node : row.neighbours) {
-            write(node);
-        }
-    }
-}
-
-detail::ack_slot* ack_compactor::write_identity(const identity& replica) {
+void ack_compactor::write_identity(const identity& replica) {
     const auto identity_at = [this](std::uint16_t index) {
-        return slots_[index].replica;
+        return slots_[index];
     };
     auto found = sorted_.begin() + static_cast<std::ptrdiff_t>(next_);
     if (found == sorted_.end() || identity_at(*found) != replica) {
@@ -139,19 +109,16 @@ detail::ack_slot* ack_compactor::write_identity(const identity& replica) {
     }
     if (found != sorted_.end() && identity_at(*found) == replica) {
         next_ = static_cast<std::size_t>(found - sorted_.begin()) + 1;
-        write(2 * std::uint64_t{*found} + 2);
-        return &slots_[*found];
+        return write(2 * std::uint64_t{*found} + 2);
     }
     const bool has_room = slots_.size() < ack_slots_max;
     write(has_room ? 2 * slots_.size() + 1 : 0);
     write(replica.node);
     write(replica.incarnation);
-    if (!has_room) {
-        return nullptr;
+    if (has_room) {
+        slots_.push_back(replica);
+        sorted_.insert(found, static_cast<std::uint16_t>(slots_.size() - 1));
     }
-    slots_.push_back({replica});
-    sorted_.insert(found, static_cast<std::uint16_t>(slots_.size() - 1));
-    return &slots_.back();
 }
 
 void ack_compactor::write(std::uint64_t number) {
@@ -169,77 +136,42 @@ ack ack_expander::expand(std::span<const std::byte> payload, const limits& bound
     if ((head & head_bits::phase) > static_cast<std::uint64_t>(node_phase::stopping)) {
         detail::refuse("compact_ack.phase", "0, 1 or 2", head & head_bits::phase);
     }
-    ack message;
-    message.phase = static_cast<node_phase>(head & head_bits::phase);
-    message.tells_more = (head & head_bits::tells_more) != 0;
-    if ((head & head_bits::has_probes) != 0) {
-        message.asks = in.read();
-        message.answers = in.read();
+    detail::ack_fields& fields = previous_;
+    if (head >= head_bits::first_field << fields.size()) {
+        detail::refuse("compact_ack.head", "known flags", head);
     }
-    if ((head & head_bits::has_stamp) != 0) {
-        message.latest.wall_us = in.read();
-        const std::uint64_t logical = in.read();
-        if (logical > std::numeric_limits<std::uint32_t>::max()) {
-            detail::refuse("compact_ack.latest_logical", "a number of 32 bits", logical);
-        }
-        message.latest.logical = static_cast<std::uint32_t>(logical);
-    }
-    const std::uint64_t count = head >> head_bits::count;
-    detail::require_at_most("compact_ack.about", bounds.peers_max, count);
-    message.peers.reserve(count);
-    totals so_far;
-    for (std::size_t row = 0; row < count; ++row) {
-        message.peers.push_back(read_row(in, bounds, so_far));
-        if (row > 0 && message.peers[row].about <= message.peers[row - 1].about) {
-            detail::refuse("compact_ack.about", "ascending identities",
-                           fmt::format("another order at row {}", row));
+    for (std::size_t index = 0; index < fields.size(); ++index) {
+        if ((head & head_bits::first_field << index) != 0) {
+            fields[index] = in.read();
         }
     }
+    ack message{.latest = {fields[0], narrow("compact_ack.latest", fields[1])},
+                .joined_us = fields[2],
+                .stable_us = fields[3],
+                .phase = static_cast<node_phase>(head & head_bits::phase),
+                .asks = fields[4],
+                .answers = fields[5],
+                .has_more = (head & head_bits::has_more) != 0,
+                .links = fields[6],
+                .empty_hops = narrow("compact_ack.empty_hops", fields[7]),
+                .wants_times = (head & head_bits::wants_times) != 0,
+                .rival = fields[8],
+                .rival_us = fields[9]};
+    const std::uint64_t entries = in.read();
+    detail::require_at_most("compact_ack.has", bounds.vector_entries_max, entries);
+    message.has.resize(entries);
+    for (vector_entry& each : message.has) {
+        each.origin = read_identity(in);
+        each.number = in.read();
+    }
+    detail::require_version_vector("compact_ack.has", message.has);
     if (in.left() != 0) {
         detail::refuse("compact_ack", "the end of the payload", fmt::format("{} more bytes", in.left()));
     }
     return message;
 }
 
-peer_ack ack_expander::read_row(detail::varint_reader& in, const limits& bounds, totals& so_far) {
-    detail::ack_slot& slot = read_identity(in);
-    const std::uint64_t bits = in.read();
-    const std::uint64_t times = bits & row_bits::times;
-    if (times == row_bits::times) {
-        detail::refuse("compact_ack.times", "0, 1 or 2", times);
-    }
-    if (times == row_bits::new_times) {
-        slot.joined_us = in.read();
-        slot.stable_us = in.read();
-    }
-    peer_ack row{.about = slot.replica,
-                 .tells_neighbours = (bits & row_bits::tells_neighbours) != 0,
-                 .joined_us = times != 0 ? slot.joined_us : 0,
-                 .stable_us = times != 0 ? slot.stable_us : 0};
-    const std::uint64_t entries = bits >> row_bits::count;
-    so_far.entries += entries;
-    detail::require_at_most("compact_ack.has", bounds.vector_entries_max, so_far.entries);
-    row.has.resize(entries);
-    for (vector_entry& each : row.has) {
-        each.origin = read_identity(in).replica;
-        each.number = in.read();
-    }
-    detail::require_version_vector("compact_ack.has", row.has);
-    if (row.tells_neighbours) {
-        const std::uint64_t neighbours = in.read();
-        detail::require_at_most("compact_ack.neighbours", bounds.neighbours_max - so_far.neighbours,
-                                neighbours);
-        so_far.neighbours += neighbours;
-        row.neighbours.resize(neighbours);
-        for (std::uint64_t& node : row.neighbours) {
-            node = in.read();
-        }
-        detail::require_ascending("compact_ack.neighbours", row.neighbours);
-    }
-    return row;
-}
-
-detail::ack_slot& ack_expander::read_identity(detail::varint_reader& in) {
+identity ack_expander::read_identity(detail::varint_reader& in) {
     const std::uint64_t code = in.read();
     if (code != 0 && code % 2 == 0) {
         if (code / 2 > slots_.size()) {
@@ -254,8 +186,8 @@ detail::ack_slot& ack_expander::read_identity(detail::varint_reader& in) {
     }
     detail::require_at_most("compact_ack.identity", ack_slots_max - 1, code / 2);
     const std::uint64_t node = in.read();
-    unkept_ = {.replica = {node, in.read()}};
-    return code == 0 ? unkept_ : slots_.emplace_back(unkept_);
+    const identity replica{node, in.read()};
+    return code == 0 ? replica : slots_.emplace_back(replica);
 }
 
 } // namespace phoenix::codec

@@ -85,47 +85,6 @@ template <class Element>
     return {values.begin(), values.end()};
 }
 
-/// A list for each row of a message, in two columns: the end position of each list, and the elements of all lists.
-template <class Element>
-struct lists {
-    std::span<const std::uint32_t> ends;
-    std::span<const Element> values;
-
-    /// `where` names the column of end positions.
-    void check(std::string_view where, std::size_t row_count) const {
-        require_rows(where, row_count, ends.size());
-        require_ends(where, ends, values.size());
-    }
-
-    /// Precondition: check() has passed.
-    [[nodiscard]] std::span<const Element> operator[](std::size_t row) const noexcept {
-        return values.first(ends[row]).subspan(row == 0 ? 0 : ends[row - 1]);
-    }
-};
-
-/// Returns checked lists. `where` names the column of end positions.
-template <class Element>
-[[nodiscard]] lists<Element> read_lists(std::string_view where, std::size_t row_count,
-                                        const flatbuffers::Vector<std::uint32_t>* ends,
-                                        std::span<const Element> values) {
-    const lists<Element> all{column(where, ends), values};
-    all.check(where, row_count);
-    return all;
-}
-
-template <class Element>
-struct lists_writer {
-    std::vector<std::uint32_t> ends = {};
-    std::vector<Element> values = {};
-
-    void add(std::span<const Element> list) {
-        values.insert(values.end(), list.begin(), list.end());
-        ends.push_back(static_cast<std::uint32_t>(values.size()));
-    }
-
-    [[nodiscard]] lists<Element> view() const noexcept { return {ends, values}; }
-};
-
 // --- For the code that generate.py writes.
 
 /// A vector that is written in place. Pass all its parts to count(), call open(), and pass them to append().

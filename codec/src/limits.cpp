@@ -27,7 +27,6 @@ void limits::validate() const {
     require_in_range("object_bytes_max", object_bytes_max, kibi, kibi * kibi * kibi * kibi);
     require_in_range("vector_entries_max", vector_entries_max, 1, kibi * kibi);
     require_in_range("peers_max", peers_max, 1, 64 * kibi);
-    require_in_range("neighbours_max", neighbours_max, 1, kibi * kibi);
     require_in_range("types_max", types_max, 1, 64 * kibi);
     require_in_range("name_bytes_max", name_bytes_max, 1, 64 * kibi);
     require_in_range("text_bytes_max", text_bytes_max, 1, 64 * kibi);

@@ -35,12 +35,12 @@ BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken)
     for (std::uint64_t round = 0; round < 100; ++round) {
         ack sent = testing::some<ack>(from);
         if (round == 50) {
-            sent.peers = {{.about = {1, 1}}};
+            sent.has.clear();
             for (std::uint64_t node = 1; node <= ack_slots_max; ++node) {
-                sent.peers[0].has.push_back({{node, 7}, node});
+                sent.has.push_back({{node, 7}, node});
             }
         }
-        // The second copy refers to the identities and times of the first.
+        // The second copy refers to the identities and fields of the first.
         for (int copy = 0; copy < 2; ++copy) {
             BOOST_TEST_REQUIRE((expander.expand(compactor.compact(sent, {}).payload(), {}) == sent),
                                "round " << round);
@@ -48,16 +48,25 @@ BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken)
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_relayed_row_with_known_identities_and_times_takes_four_bytes) {
+BOOST_AUTO_TEST_CASE(known_identities_and_unchanged_fields_are_left_out) {
     constexpr std::uint64_t now_us = 1'700'000'000'000'000;
-    ack sent{.peers = {{.about = {1, now_us}, .has = {{{2, now_us}, 5}}, .joined_us = now_us}}};
+    ack sent{.has = {{{2, now_us}, 5}}, .latest = {now_us, 1}, .joined_us = now_us, .links = now_us};
     ack_compactor compactor;
     const frame first = compactor.compact(sent, {});
-    sent.peers[0].has[0].number = 6;
+    sent.has[0].number = 6;
     const frame second = compactor.compact(sent, {});
-    BOOST_TEST(second.payload().size() == 1U + 4U);
+    BOOST_TEST(second.payload().size() == 4U);
     // Without the first frame, the second is refused rather than misread.
     BOOST_CHECK_THROW(static_cast<void>(ack_expander().expand(second.payload(), {})), std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(only_a_receipt_stays_plain) {
+    const auto stays_plain = [](const ack& message) {
+        return ack_compactor().compact_unless_receipt(encode(message), {}).kind() == frame_kind::ack;
+    };
+    BOOST_TEST(stays_plain({.has = {{{1, 1}, 5}}, .latest = {7, 1}}));
+    BOOST_TEST(!stays_plain({.has = {{{1, 1}, 5}, {{2, 1}, 5}}}));
+    BOOST_TEST(!stays_plain({.joined_us = 7}));
 }
 
 BOOST_AUTO_TEST_CASE(an_invalid_compact_report_is_refused) {
@@ -66,25 +75,21 @@ BOOST_AUTO_TEST_CASE(an_invalid_compact_report_is_refused) {
         const std::string why = why_refused(payload, bounds);
         BOOST_TEST(why.find(text) != std::string::npos, "expected '" << text << "', found '" << why << "'");
     };
-    // One row about 5/6, with the entry 9 for itself.
-    BOOST_TEST(why_refused({32, 1, 5, 6, 8, 2, 9}) == "");
-    refuses("more bytes", {32, 1, 5, 6, 8, 2});
-    refuses("the end of the payload", {32, 1, 5, 6, 8, 2, 9, 0});
-    refuses("compact_ack.has", {32, 1, 5, 6, 8, 2, 0});
-    refuses("compact_ack.has", {32, 1, 5, 6, 16, 2, 9, 2, 9});
-    refuses("a slot below 1", {32, 1, 5, 6, 8, 4, 9});
-    refuses("the new slot 0", {32, 3, 5, 6, 0});
-    refuses("ascending identities", {64, 1, 5, 6, 0, 2, 0});
-    refuses("compact_ack.times", {32, 1, 5, 6, 3});
-    refuses("compact_ack.neighbours", {32, 1, 5, 6, 4, 2, 8, 7});
+    // One entry: batch 9 of 5/6.
+    BOOST_TEST(why_refused({0, 1, 1, 5, 6, 9}) == "");
+    refuses("more bytes", {0, 1, 1, 5, 6});
+    refuses("the end of the payload", {0, 1, 1, 5, 6, 9, 0});
+    refuses("compact_ack.has", {0, 1, 1, 5, 6, 0});
+    refuses("compact_ack.has", {0, 2, 1, 5, 6, 9, 2, 9});
+    refuses("a slot below 1", {0, 2, 1, 5, 6, 9, 4, 9});
+    refuses("the new slot 0", {0, 1, 3, 5, 6, 9});
     refuses("compact_ack.phase", {3});
-    refuses("32 bits", {16, 1, 255, 255, 255, 255, 16});
+    refuses("compact_ack.head", {128, 128, 1, 0});
+    refuses("32 bits", {32, 255, 255, 255, 255, 16, 0});
     refuses("64 bits", {255, 255, 255, 255, 255, 255, 255, 255, 255, 2});
-    // Counts are checked before memory is taken.
-    refuses("compact_ack.about", {224, 255, 255, 255, 255, 127});
-    refuses("compact_ack.has", {32, 1, 5, 6, 248, 255, 255, 255, 255, 127});
-    refuses("compact_ack.neighbours", {32, 1, 5, 6, 4, 255, 255, 255, 255, 255, 127});
-    refuses("compact_ack.has", {64, 1, 5, 6, 8, 2, 9, 3, 6, 6, 8, 2, 9}, {.vector_entries_max = 1});
+    // The count is checked before memory is taken.
+    refuses("compact_ack.has", {0, 255, 255, 255, 255, 255, 127});
+    refuses("compact_ack.has", {0, 2, 1, 5, 6, 9, 3, 6, 6, 9}, {.vector_entries_max = 1});
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -120,30 +120,6 @@ BOOST_AUTO_TEST_CASE(unknown_fields_of_later_versions_are_ignored) {
     BOOST_TEST(decode<ping>(later.bytes(), {}).token == 7U);
 }
 
-BOOST_AUTO_TEST_CASE(columns_of_a_report_must_have_one_element_for_each_row) {
-    const auto refused = [](const hand_made& made) {
-        const auto payload = made.payload();
-        return refusal(errc::malformed_message, [&] { (void)decode<ack>(payload.bytes(), {}); });
-    };
-    const auto one = [] {
-        return hand_made()
-            .column(0, std::vector<identity>{{1, 1}})
-            .column<std::uint8_t>(1, {0})
-            .column<std::uint32_t>(2, {1})
-            .column(3, std::vector<vector_entry>{{{1, 1}, 1}})
-            .column<std::uint32_t>(4, {0});
-    };
-    BOOST_TEST(decode<ack>(one().payload().bytes(), {}).peers[0].has[0].number == 1U);
-    BOOST_TEST(says(refused(one().column<std::uint8_t>(1, {0, 0})),
-                    "ack.flags: expected 1 elements, one for each row"));
-    BOOST_TEST(says(refused(one().column<std::uint8_t>(1, {4})), "ack.flags: expected 0 or 2, found 4"));
-    BOOST_TEST(says(refused(one().column<std::uint32_t>(2, {})), "ack.has_ends"));
-    BOOST_TEST(says(refused(one().column<std::uint32_t>(2, {0})),
-                    "ack.has_ends: expected the last end position to be 1"));
-    BOOST_TEST(says(refused(one().column<std::uint32_t>(4, {1})),
-                    "ack.neighbour_ends: expected the last end position to be 0"));
-}
-
 BOOST_AUTO_TEST_CASE(the_parts_of_a_pool_follow_each_other_and_fill_it) {
     const auto keys_of = [](const std::vector<std::uint32_t>& ends) {
         const auto payload = hand_made()

@@ -125,38 +125,13 @@ BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros)
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = wrong}), "behind.has["));
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, transfer_begin{.has = wrong}),
                         "transfer_begin.has["));
-        BOOST_TEST(
-            says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .has = wrong}}}), "ack.has["));
+        BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{.has = wrong}), "ack.has["));
     }
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = {{bob, 1}, {ann, 1}}}),
                     "behind.has[1]: expected more than the previous value 2/5, found 1/5"));
     BOOST_TEST(says(encoding_refusal(errc::limit_exceeded, behind{.has = {{ann, 1}, {bob, 1}}},
                                      {.vector_entries_max = 1}),
                     "behind.has: expected at most 1, found 2"));
-}
-
-BOOST_AUTO_TEST_CASE(rows_of_a_report_must_be_sorted_and_unique) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = bob}, {.about = ann}}}),
-                    "ack.about[1]: expected more than the previous value 2/5, found 1/5"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann}, {.about = ann}}}),
-                    "ack.about[1]"));
-    BOOST_TEST(
-        says(encoding_refusal(errc::limit_exceeded, ack{{{.about = ann}, {.about = bob}}}, {.peers_max = 1}),
-             "ack.about"));
-}
-
-BOOST_AUTO_TEST_CASE(neighbours_must_be_sorted_and_announced_by_a_flag) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
-                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {2, 2}}}}),
-                    "ack.neighbours[1]"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .neighbours = {2}}}}),
-                    "ack.neighbours: expected none in a row without flag 2, found 1"));
-    const ack none{{{.about = ann, .tells_neighbours = true}}};
-    BOOST_TEST(decode<ack>(encode(none).payload(), {}).peers[0].tells_neighbours);
-    BOOST_TEST(says(encoding_refusal(errc::limit_exceeded,
-                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {1, 2}}}},
-                                     {.neighbours_max = 1}),
-                    "ack.neighbours"));
 }
 
 BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {

@@ -333,31 +333,6 @@ inline merkle_request some(random_frames& from) {
 }
 
 template <>
-inline ack some(random_frames& from) {
-    std::map<identity, peer_ack> peers;
-    for (std::size_t left = from.below(5); left > 0; --left) {
-        peer_ack each{.about = from.some_identity(),
-                      .has = from.some_vector(),
-                      .tells_neighbours = from.coin(),
-                      .neighbours = {}};
-        if (each.tells_neighbours) {
-            for (std::size_t count = from.below(5); count > 0; --count) {
-                each.neighbours.push_back(from.number());
-            }
-            std::ranges::sort(each.neighbours);
-            const auto repeated = std::ranges::unique(each.neighbours);
-            each.neighbours.erase(repeated.begin(), repeated.end());
-        }
-        peers[each.about] = each;
-    }
-    ack made;
-    for (const auto& [about, each] : peers) {
-        made.peers.push_back(each);
-    }
-    return made;
-}
-
-template <>
 inline batch_part some(random_frames& from) {
     const auto bytes = from.view(1 + from.below(100));
     const std::uint64_t offset = from.below(1000);

@@ -20,7 +20,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
 }
 
 /// The messages that are not generated, but have a struct and encode() like those.
-using handwritten_messages = std::tuple<ack, batch_part, transfer_part>;
+using handwritten_messages = std::tuple<batch_part, transfer_part>;
 
 template <class Message>
 concept has_kind = requires { Message::kind; };

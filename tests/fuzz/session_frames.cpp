@@ -289,12 +289,8 @@ bool speaks_for_others(const codec::frame& frame) {
             const auto message = codec::decode<codec::transfer_part>(frame.payload(), bounds);
             return writes_for_honest(message.part.type, message.part.bytes);
         }
-        case frame_kind::ack: {
-            const auto message = codec::decode<codec::ack>(frame.payload(), bounds);
-            return std::ranges::any_of(message.peers, [&](const codec::peer_ack& each) {
-                return is_honest(each.about.node) || names_honest(each.has);
-            });
-        }
+        case frame_kind::ack:
+            return names_honest(codec::decode<codec::ack>(frame.payload(), bounds).has);
         default:
             return false;
         }
@@ -429,11 +425,10 @@ struct cluster {
         // The newest batch stays in the buffer, however large it is.
         expect(machine.log().bytes() <= options.buffer_bytes_max + 2 * bounds.object_bytes_max);
         expect(machine.log().batches() <= options.buffer_batches_max);
-        expect(machine.acks().peers().all().size() <= options.acks.nodes_max);
+        expect(machine.others().peers().all().size() <= options.acks.nodes_max);
         expect(machine.joined().size() <= options.acks.origins_max);
-        for (const auto& [id, peer] : machine.acks().peers().all()) {
-            expect(peer.has.entries().size() <= options.acks.origins_max);
-            expect(peer.neighbours.size() <= bounds.neighbours_max);
+        for (const auto& [id, peer] : machine.others().peers().all()) {
+            expect(peer.has.size() <= options.acks.origins_max);
         }
         for (const auto& [id, link] : machine.links()) {
             expect(link.sender.window().bytes() <= options.window_bytes + 2 * bounds.object_bytes_max);
@@ -540,12 +535,10 @@ codec::frame likely_frame(std::minstd_rand& random) {
     const codec::object_part part{type, key_bytes, 0, bytes.size(), bytes};
     switch (below(12)) {
     case 0:
-        return codec::encode(codec::ack{{{.about = self,
-                                          .has = {{self, number}},
-                                          .tells_neighbours = true,
-                                          .neighbours = {victim_id.node, 4}}}});
+        return codec::encode(codec::ack{.has = {{self, number}}, .links = 1});
     case 1:
-        return codec::encode(codec::ack{{{.about = {5, wall_us}, .has = {{{5, wall_us}, number}}}}});
+        return codec::encode(
+            codec::ack{.has = {{{5, wall_us}, number}}, .joined_us = wall_us, .wants_times = true});
     case 2:
         return codec::encode(codec::behind{{{self, 1 + below(5)}}});
     case 3:
@@ -570,7 +563,7 @@ codec::frame likely_frame(std::minstd_rand& random) {
     case 9:
         return codec::encode(codec::batch_part{head, part});
     case 10:
-        return codec::encode(codec::ack{{{.about = self}}});
+        return codec::encode(codec::ack{});
     default:
         return writer.finish(head);
     }

@@ -12,7 +12,6 @@ namespace phoenix::replication {
             .key_bytes_max = 1U << 24,
             .vector_entries_max = 1U << 20,
             .peers_max = 1U << 16,
-            .neighbours_max = 1U << 20,
             .types_max = 1U << 16};
 }
 

@@ -1,4 +1,4 @@
-// A node's knowledge of the other nodes, for all of its protocols. Implemented by ack_exchange. Not thread-safe.
+// A node's knowledge of the other nodes, for all of its protocols. Implemented by shard_membership. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -26,7 +26,7 @@ public:
     /// The phase of this node.
     [[nodiscard]] virtual codec::node_phase phase() const noexcept = 0;
 
-    /// The number of other nodes ever heard of.
+    /// The number of other nodes that have had a link to this process.
     [[nodiscard]] virtual std::size_t known_nodes() const noexcept = 0;
 
     /// The members, and what each of them supports.
@@ -64,14 +64,11 @@ public:
         return all;
     }
 
-    /// Returns the latest incarnation of another node that has appeared in an ack; 0 if there is none.
+    /// Returns the latest incarnation of another node that has been linked; 0 if there is none.
     [[nodiscard]] virtual std::uint64_t incarnation_of(node_id node) const noexcept = 0;
 
     /// True if another node has acknowledged all of these batches.
     [[nodiscard]] virtual bool has_joined(node_id node, const batch_vector& batches) const noexcept = 0;
-
-    /// True if `peer` has announced a link to `node`.
-    [[nodiscard]] virtual bool are_linked(const crdt::replica_id& peer, node_id node) const noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -47,7 +47,7 @@ bool shard_quorum::may_any_confirm() const noexcept {
 
 const shard_peer* shard_quorum::find_peer(node_id node) const {
     for (const auto& [link, channel] : copy_.channels()) {
-        if (channel.peer == crdt::replica_id{node, copy_.data().progress().incarnation_of(node)}) {
+        if (channel.peer == crdt::replica_id{node, copy_.data().others().incarnation_of(node)}) {
             return &peers_.at(link);
         }
     }

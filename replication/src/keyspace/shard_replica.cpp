@@ -907,7 +907,7 @@ codec::announced_copy shard_replica::describe() const noexcept {
 
 bool shard_replica::is_equal_to(node_id node) const noexcept {
     return copy_ != nullptr &&
-           copy_->data().repairs().is_equal_to({node, copy_->data().progress().incarnation_of(node)});
+           copy_->data().repairs().is_equal_to({node, copy_->data().others().incarnation_of(node)});
 }
 
 std::vector<node_id> shard_replica::holders() const {

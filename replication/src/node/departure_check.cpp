@@ -108,11 +108,11 @@ net::task<result<inventories>> departure_check::gather(departure_plan plan, inve
         co_return result<inventories>::ok(std::move(round.value));
     }
     for (;;) {
-        const std::vector<node_id> members = node_.ordinary.progress().other_members();
+        const std::vector<node_id> members = node_.ordinary.others().other_members();
         result<inventories> round = co_await ask_linked(*query, deadline);
         // A departure that has ended during the round is in no plan, but only some of the answers reflect it.
         if (!widen_query(*query, round.value) && round &&
-            members == node_.ordinary.progress().other_members()) {
+            members == node_.ordinary.others().other_members()) {
             co_return round;
         }
         if (!round) {
@@ -126,7 +126,7 @@ net::task<result<inventories>> departure_check::gather(departure_plan plan, inve
 
 net::task<result<inventories>> departure_check::ask_linked(inventory_query query,
                                                            net::monotonic_time deadline) {
-    std::vector<node_id> asked = node_.ordinary.progress().members_and_self();
+    std::vector<node_id> asked = node_.ordinary.others().members_and_self();
     std::erase_if(asked, [this](node_id node) { return !node_.calls.link_to(node); });
     const codec::rpc_value body{crdt::encode(query)};
     std::vector<net::task<result<inventory>>> requests;
@@ -153,8 +153,8 @@ net::task<result<inventories>> departure_check::ask_linked(inventory_query query
 
 result<> departure_check::judge(const departure_plan& plan, const inventory_query& query,
                                 const inventories& answers) const {
-    const member_list& members = node_.ordinary.progress().members();
-    std::vector<node_id> silent = node_.ordinary.progress().other_members();
+    const member_list& members = node_.ordinary.others().members();
+    std::vector<node_id> silent = node_.ordinary.others().other_members();
     std::erase_if(silent, [&](node_id node) { return answers.contains(node); });
     if (plan.node == members.self()) {
         // A removal cannot wait for absent members, but a leave can. It would fill them when they return.
@@ -211,7 +211,7 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
                     .unopened = node_.placed.find_unclaimed(),
                     .is_linked = node_.calls.link_to(query.node).has_value(),
                     .incarnation = ordinary.highest_incarnation(query.node)};
-    const auto& rows = ordinary.progress().members().rows();
+    const auto& rows = ordinary.others().members().rows();
     if (const auto row = rows.find(query.node); row != rows.end()) {
         const codec::member& known = row->second;
         found.incarnation = std::max({found.incarnation, known.incarnation, known.first_incarnation,

@@ -100,7 +100,7 @@ bool node_admin::is_time_provisional() const noexcept {
 }
 
 std::uint64_t node_admin::stable_time() const noexcept {
-    return node_.impl_->data().progress().stable_time();
+    return node_.impl_->data().delta().times().stable();
 }
 
 result<acknowledgements> node_admin::acknowledged(const write_mark& mark,

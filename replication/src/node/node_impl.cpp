@@ -569,8 +569,10 @@ std::string node_impl::unheard_peers() const {
     for (node_id node = 1; list_.number() == 0 && node <= initial_members_; ++node) {
         members.push_back(node);
     }
-    std::erase_if(members,
-                  [this](node_id node) { return node == self().node || others().incarnation_of(node) != 0; });
+    std::erase_if(members, [this](node_id node) {
+        const auto row = list_.rows().find(node);
+        return node == self().node || (row != list_.rows().end() && row->second.incarnation != 0);
+    });
     if (!members.empty()) {
         return describe_nodes(members) + " (expected as a member, but not heard of)";
     }
@@ -923,10 +925,11 @@ namespace {
 
 /// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
 [[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, node_id opponent) {
-    std::vector<node_id> voters = acks.members().electorate();
+    std::vector<node_id> voters = acks.others().members().electorate();
     std::erase(voters, opponent);
     const auto linked = std::ranges::count_if(voters, [&](node_id node) {
-        return node == acks.members().self() || std::ranges::any_of(acks.links(), [node](const auto& each) {
+        return node == acks.others().members().self() ||
+               std::ranges::any_of(acks.links(), [node](const auto& each) {
                    return each.second.peer.node == node && each.second.has_acked;
                });
     });
@@ -960,8 +963,7 @@ result<> node_impl::expect_removable(const departure_plan& plan) const {
             "cannot be forgotten in this way, since the members are configured: restart them without its "
             "id, and then forget it");
     }
-    // A node may appear in a peer's report before its row has arrived.
-    if (row == list_.rows().end() && shard_.progress().peers().find(plan.node) == nullptr) {
+    if (row == list_.rows().end()) {
         return refuse("has never been a member");
     }
     if (list_.is_banned(plan.node)) {
@@ -1035,8 +1037,7 @@ bool node_impl::relies_on_banned_peer() const {
     // A ban that this node has taken part in covers the process that it has met, and finds no link to it.
     const auto was_banned_before = [this](const auto& source) {
         const codec::member& row = list_.rows().at(source.first);
-        return row.is_banned() &&
-               (row.ban < source.second || shard_.progress().neighbours().is_linked(source.first));
+        return row.is_banned() && (row.ban < source.second || shard_.others().is_linked(source.first));
     };
     return list_.rows().at(self().node).may_lack_writes() &&
            std::ranges::any_of(loaded_from_, was_banned_before);
@@ -1088,12 +1089,11 @@ void node_impl::review_own_copy() {
     }
     const bool is_first = opened_us_ == 0;
     opened_us_ = is_first ? cluster_time() : opened_us_;
-    const ack_exchange& acks = shard_.progress();
     std::vector<node_id> heard;
     for (const auto& [node, row] : list_.rows()) {
-        // Loading has fetched everything from the linked peers. Earlier reports of the others may have been relayed.
-        const known_peer* const peer = acks.peers().find(node);
-        if (is_first && acks.neighbours().is_linked(node)) {
+        // Loading has fetched everything from the linked peers. The others count once they have reported a later time.
+        const known_peer* const peer = shard_.others().find_latest(node);
+        if (is_first && shard_.others().is_linked(node)) {
             loaded_from_[node] = row.incarnation;
         }
         if (node == self().node || (loaded_from_.contains(node) && !row.may_lack_writes()) ||

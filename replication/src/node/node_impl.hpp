@@ -139,7 +139,7 @@ public:
 
     [[nodiscard]] mesh& sessions() noexcept { return mesh_; }
 
-    [[nodiscard]] const membership& others() const noexcept { return shard_.progress(); }
+    [[nodiscard]] const membership& others() const noexcept { return shard_.others(); }
 
     [[nodiscard]] bool is_fenced() const noexcept override { return shard_.is_fenced(); }
 

@@ -1,12 +1,9 @@
 #include "node/status_rows.hpp"
 
-#include "shard/progress/progress_queries.hpp"
-
 #include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <optional>
-#include <set>
 #include <tuple>
 #include <utility>
 
@@ -32,6 +29,18 @@ void keep_latest(std::vector<const known_peer*>& unlinked, const mesh& sessions)
     for (std::size_t at = 0; at < kept; ++at) {
         unlinked[at] = ranked[at].second;
     }
+}
+
+/// Returns blank entries for the unlinked nodes whose latest processes are known only by their rows.
+[[nodiscard]] std::vector<known_peer> find_unmet(const shard_membership& others) {
+    std::vector<known_peer> unmet;
+    for (const auto& [node, row] : others.members().rows()) {
+        if (node != others.members().self() && row.incarnation > others.incarnation_of(node) &&
+            !others.is_linked(node)) {
+            unmet.push_back({.replica = {node, row.incarnation}});
+        }
+    }
+    return unmet;
 }
 
 /// Returns the link to the latest process of a node; null if there is none. `links` is sorted by peer.
@@ -97,13 +106,15 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
                                  const replicator& delta, const mesh& sessions,
                                  const failure_detector& detector) {
     const member_list& members = delta.members();
+    const std::vector<known_peer> unmet = find_unmet(delta.others());
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;
-    for (const auto& [id, known] : delta.acks().peers().all()) {
-        if (sessions.find(node_id(id)) != nullptr) {
+    const auto add = [&](const known_peer& known) {
+        const node_id id = known.replica.node;
+        if (sessions.find(id) != nullptr) {
             ++status.peer_counts.linked;
             listed.push_back(&known);
-        } else if (members.is_listed(node_id(id))) {
+        } else if (members.is_listed(id)) {
             ++status.peer_counts.unlinked;
             unlinked.push_back(&known);
         } else {
@@ -112,7 +123,13 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
                 listed.push_back(&known);
             }
         }
+    };
+    for (const auto& [id, known] : delta.others().peers().all()) {
+        if (known.links > 0 || !delta.others().is_replaced(known.replica)) {
+            add(known);
+        }
     }
+    std::ranges::for_each(unmet, add);
     if (scope == status_scope::brief) {
         keep_latest(unlinked, sessions);
     }
@@ -130,7 +147,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
         row.is_suspected = detector.is_suspected(now, id);
         row.lag = link != nullptr ? link->lag : lag_of_unlinked(now, delta, *known, sessions);
         if (scope == status_scope::full) {
-            row.has = known->has.entries();
+            row.has = known->has;
         }
     }
     if (scope == status_scope::full) {
@@ -253,29 +270,14 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     return {.changes = lag.changes, .age = lag.age, .is_report_pending = is_any_pending};
 }
 
-/// Returns the ids of the nodes that are exactly two hops away.
-[[nodiscard]] std::set<std::uint64_t> second_hop_of(const ack_exchange& acks) {
-    std::set<std::uint64_t> found;
-    for (const auto& [id, link] : acks.links()) {
-        if (const known_peer* const peer = acks.peers().find(link.peer)) {
-            found.insert(peer->neighbours.begin(), peer->neighbours.end());
-        }
-    }
-    for (const auto& [id, link] : acks.links()) {
-        found.erase(link.peer.node);
-    }
-    found.erase(acks.members().self());
-    return found;
-}
-
 } // namespace
 
 lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const replicator::link_state& link,
                        const session& connection) {
     lag_status lag{.reason = reason_of_link(delta, link, connection)};
-    // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
-    const known_peer* const known = delta.acks().peers().find(link.peer.peer);
-    const batch_vector& has = link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
+    // Before the first report on this link, earlier links may have reported the peer's batches.
+    const known_peer* const known = delta.others().peers().find(link.peer.peer);
+    const batch_vector& has = link.peer.has_acked || known == nullptr ? link.peer.has : known->has;
     bool is_any_pending = false;
     for (const auto& [origin, number] : delta.joined()) {
         if (origin == link.peer.peer) {
@@ -309,23 +311,18 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     all.is_incomplete = !acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
         return !each.second.has_acked;
     });
-    // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
-    const bool has_relays = !second_hop_of(acks).empty();
     batch_vector anywhere;
-    for (const node_id node : acks.other_members()) {
-        const known_peer* const known = acks.peers().find(node);
+    for (const node_id node : delta.others().other_members()) {
+        const known_peer* const known = delta.others().find_latest(node);
         member_lag& row = all.members.emplace_back(backlog_of(now, delta, known));
         row.node = node;
         row.changes += unbatched;
         if (known == nullptr) {
             continue;
         }
-        anywhere.merge(known->has.entries());
-        if (std::ranges::any_of(acks.links(),
-                                [&](const auto& each) { return each.second.peer.node == node; })) {
+        anywhere.merge(known->has);
+        if (known->links > 0) {
             row.reached = member_route::linked;
-        } else if (has_relays && acks.is_present(now, *known)) {
-            row.reached = member_route::relayed;
         }
         const auto result = std::ranges::find(compared.peers, known->replica, &peer_convergence::peer);
         if (result != compared.peers.end() && result->state == agreement::different) {

@@ -170,7 +170,7 @@ std::vector<upgrade_status> upgrade_coordinator::status() const {
             continue;
         }
         upgrade_status upgrade{name, declared.version, !formats_.is_pending(name)};
-        for (const node_id node : shard_.progress().members_and_self()) {
+        for (const node_id node : shard_.others().members_and_self()) {
             const bool is_converting =
                 members_.has_mark(node, format_mark::converts(name, declared.version)) &&
                 !members_.has_mark(node, format_mark::converted(name, declared.version));

@@ -18,12 +18,19 @@
 
 namespace phoenix::replication::detail {
 
+namespace {
+
+/// The time after a start within which a running member is expected to have dialled this node.
+constexpr net::nanoseconds dial_in_max = std::chrono::seconds(30);
+
+} // namespace
+
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work),
       own_work_(given.own_work), host_(given.host), id_(options.id), name_(options.name),
       objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
-      repair_(loop_, objects_, delta_.acks(), given.calls, options.repair, options.delta.frames,
-              options.repair_key, options.client_bytes_max / 2),
+      repair_(loop_, objects_, delta_.acks(), delta_.history(), given.calls, options.repair,
+              options.delta.frames, options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
       gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,
@@ -37,7 +44,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_budget(loop_.background());
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
-    delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
+    delta_.others().set_expects_peers([this] { return host_.expects_peers(); });
     closer().set_may_miss_members([this] { return may_miss_members(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
@@ -68,7 +75,7 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 }
 
 bool shard::may_miss_members() const {
-    if (progress().has_unknown_members()) {
+    if (delta_.times().has_unknown_members()) {
         return true;
     }
     const member_list& members = members_.list();
@@ -87,7 +94,7 @@ bool shard::may_miss_members() const {
     if (dialled.size() + unknown + 1 < members.rows().size()) {
         // Some members dial this node, so further ones may. Restarts may have wiped out their rows before any closing.
         return !members.closings().completed().exists() && !members.closings().ended().empty() &&
-               loop_.now() < net::later(created_, absent_after);
+               loop_.now() < net::later(created_, dial_in_max);
     }
     // Nodes that have opened without their peers may all have lost their memory of the members.
     return lenient_starts_ > 0 && dialled.size() + unknown >= members.rows().size() &&
@@ -491,7 +498,7 @@ void shard::close() noexcept {
 
 std::uint64_t shard::highest_incarnation(node_id node) const {
     std::uint64_t highest = 0;
-    if (const known_peer* const known = delta_.acks().peers().find(node)) {
+    if (const known_peer* const known = others().peers().find(node)) {
         highest = known->replica.incarnation;
     }
     // A process that has written nothing leaves only its row in the member list on disk. Peers that receive this row
@@ -682,15 +689,14 @@ convergence_status shard::convergence() const {
 }
 
 void shard::sum_up(convergence_status& result) const {
-    const ack_exchange& acks = delta_.acks();
-    const std::vector<node_id> members = acks.other_members();
+    const std::vector<node_id> members = others().other_members();
     result.other_members = members.size();
     result.converged_members = 0;
     for (peer_convergence& row : result.peers) {
         row.differing_ratio = static_cast<double>(row.differing_objects) /
                               static_cast<double>(std::max<std::uint64_t>(result.objects, 1));
         // Of several processes with one node id, only the latest counts.
-        const known_peer* const latest = acks.peers().find(row.peer.node);
+        const known_peer* const latest = others().find_latest(row.peer.node);
         if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
             std::ranges::binary_search(members, row.peer.node)) {
             ++result.converged_members;

@@ -291,6 +291,8 @@ public:
 
     [[nodiscard]] const ack_exchange& progress() const noexcept { return delta_.acks(); }
 
+    [[nodiscard]] const shard_membership& others() const noexcept { return delta_.others(); }
+
     [[nodiscard]] ack_guard& guard() noexcept { return delta_.acks().guard(); }
 
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
@@ -379,7 +381,7 @@ private:
     shard_clock time_{objects_, delta_.acks(), clocks_};
     anti_entropy repair_;
     durable_vectors durable_;
-    quorum quorum_{delta_.acks()};
+    quorum quorum_{delta_.others()};
     write_tracker writes_{loop_, delta_, durable_, quorum_, work_};
     token_tracker tokens_;
     life_cycle life_;
@@ -389,7 +391,7 @@ private:
     barriers barriers_{self(), delta_.acks(), delta_.options().frames, delta_.options().acks, ticked_};
     garbage_collector gc_;
     notifier subscribers_;
-    read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
+    read_tracker reads_{loop_, delta_, quorum_, work_};
     read_tracker::poll witnesses_;
     /// True if every member that missing_witnesses() has named is linked, but cannot vouch for its data.
     bool are_witnesses_lost_ = false;

@@ -108,7 +108,6 @@ std::string find_unequal_limit(const admission_party& first, const admission_par
         {"object_bytes_max", a.object_bytes_max, b.object_bytes_max},
         {"vector_entries_max", a.vector_entries_max, b.vector_entries_max},
         {"peers_max", a.peers_max, b.peers_max},
-        {"neighbours_max", a.neighbours_max, b.neighbours_max},
         {"types_max", a.types_max, b.types_max},
         {"name_bytes_max", a.name_bytes_max, b.name_bytes_max},
         {"text_bytes_max", a.text_bytes_max, b.text_bytes_max},

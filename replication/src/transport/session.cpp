@@ -85,7 +85,7 @@ void session::send(codec::frame frame) {
     }
     frames_.record_sent(frame);
     if (compacts_acks_ && frame.kind() == codec::frame_kind::ack) {
-        frame = compactor_.compact_if_large(std::move(frame), peer_.frames);
+        frame = compactor_.compact_unless_receipt(std::move(frame), peer_.frames);
     }
     const bool is_control = frame.on() == codec::lane::control;
     queue& lane = is_control ? control_ : bulk_;

@@ -106,8 +106,7 @@ struct buggy_trio : test_cluster {
 
     /// Returns a report in which node 3 acknowledges one batch more than node 1 has made.
     [[nodiscard]] codec::frame high_acknowledgement() const {
-        return codec::encode(codec::ack{
-            {{.about = to_wire(buggy->self()), .has = {{to_wire(one->self()), one->mark().number + 1}}}}});
+        return codec::encode(codec::ack{.has = {{to_wire(one->self()), one->mark().number + 1}}});
     }
 
     void restart_others(net::nanoseconds clock_jump = {}) {
@@ -307,7 +306,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_cannot_claim_the_numbers_of_later_ones, buggy_tr
 }
 
 BOOST_FIXTURE_TEST_CASE(a_barrier_in_the_name_of_another_node_does_not_block_forgetting, buggy_trio) {
-    send(1, codec::encode(codec::barrier{.about = to_wire(two->self()), .version = number_max}));
+    send(1, codec::encode(codec::barrier{.about = to_wire(two->self()), .asks = number_max}));
     one->open<words>("words").remove();
     world.run_for(5s);
     BOOST_TEST(unstable::objects(*one).size() == 0U);

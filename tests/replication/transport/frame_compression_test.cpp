@@ -110,7 +110,7 @@ net::task<> keep_control_order(net::loop& here) {
 net::task<> negotiate_compact_acks(net::loop& here) {
     codec::ack report;
     for (std::uint64_t node = 1; node <= 10; ++node) {
-        report.peers.push_back({.about = {node, 1}});
+        report.has.push_back({{node, 1}, 1});
     }
     for (const link_compression own : {link_compression::automatic, link_compression::none}) {
         for (const std::uint32_t peers : {codec::compact_acks_bit, codec::supported_compressions()}) {

@@ -30,10 +30,8 @@ struct limits {
     std::uint64_t object_bytes_max = std::uint64_t{1} << 30;
     /// Entries of all version vectors in a frame; 1 to 1'048'576.
     std::uint32_t vector_entries_max = 16'384;
-    /// Nodes in an `ack` or `members` frame; 1 to 65'536.
+    /// Nodes in a `members` frame; 1 to 65'536.
     std::uint32_t peers_max = 4096;
-    /// Neighbours (directly linked nodes) in an ack, for all of its rows together; 1 to 1'048'576.
-    std::uint32_t neighbours_max = 65'536;
     /// Types in each list of a `welcome` or `members` frame; 1 to 65'536.
     std::uint32_t types_max = 4096;
     /// Bytes of the name of a cluster or type; 1 to 65'536.

@@ -623,7 +623,7 @@ struct node_status {
 
 enum class member_route : std::uint8_t {
     linked,
-    relayed, ///< a peer is linked to the member, or may lead to it and has relayed news of it in the last 30 s
+    relayed,     ///< linked through a third node (link_status::relay)
     unreachable, ///< neither of these
 };
 
@@ -674,7 +674,7 @@ struct cluster_lag {
     [[nodiscard]] std::size_t up_to_date() const noexcept;
 
     /// True if all members are known to have the same changes. An unreachable member may have made further ones, so the
-    /// result is false while there is such a member. In a partial mesh, a dead member may count as relayed for 30 s.
+    /// result is false while there is such a member.
     [[nodiscard]] bool has_converged() const noexcept;
 };
 

@@ -314,7 +314,7 @@ void causal_service_impl::draft_checkpoint() {
         // A member that was removed for its bugs may have given another node a version of its operation that fails.
         const auto is_of_banned_node = [this](const crdt::version_vector::entry& each) {
             return each.counter > covered_.at(each.replica) &&
-                   shard_.progress().members().is_banned(each.replica.node);
+                   shard_.others().members().is_banned(each.replica.node);
         };
         if (has_lost_operations) {
             draft_ = draft{save_checkpoint(), 0};
@@ -359,7 +359,7 @@ std::size_t causal_service_impl::checkpoint_threshold() const {
         return worthwhile;
     }
     // The first member saves for all. The others step in one by one, or each of them would send its state.
-    const std::vector<node_id> others = shard_.progress().other_members();
+    const std::vector<node_id> others = shard_.others().other_members();
     const auto rank =
         static_cast<std::size_t>(std::ranges::lower_bound(others, objects_.self().node) - others.begin());
     return rank == 0 ? worthwhile : worthwhile + 2 * quarter + quarter * (rank - 1) / others.size();

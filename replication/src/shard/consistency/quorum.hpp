@@ -10,7 +10,7 @@
 #include <phoenix/replication/consistency.hpp>
 
 #include "base/change_signal.hpp"
-#include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/shard_membership.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -19,8 +19,8 @@ namespace phoenix::replication::detail {
 
 class quorum {
 public:
-    /// `reports` must outlive this object.
-    explicit quorum(const ack_exchange& acks) noexcept : acks_(acks) {}
+    /// `others` must outlive this object.
+    explicit quorum(const shard_membership& others) noexcept : others_(others) {}
 
     /// A process does not count while a later one has taken over its node id.
     void set_fenced(bool is_fenced) noexcept { counts_self_ = !is_fenced; }
@@ -31,10 +31,7 @@ public:
     count(bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
-    /// Returns null unless this node has a report of the latest incarnation of `node`.
-    [[nodiscard]] const known_peer* find_latest(node_id node) const;
-
-    const ack_exchange& acks_;
+    const shard_membership& others_;
     bool counts_self_ = true;
 };
 

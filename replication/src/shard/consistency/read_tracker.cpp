@@ -22,7 +22,7 @@ net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level
             waits_.add(wanted.is_met_by(found), loop_.now() - began);
             co_return wanted.check(std::move(found), outcome::rejected);
         }
-        ask(read, wanted);
+        ask_linked(read);
         has_time = co_await ticked_.wait_until(deadline);
     }
 }
@@ -53,12 +53,7 @@ void read_tracker::collect_answers(poll& read) const {
 
 bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) const {
     const auto answer = read.answers.find(peer.replica);
-    if (answer != read.answers.end() && answer->second.leq(delta_.joined())) {
-        return true;
-    }
-    // A loading node answers barriers, too. But `joined_us` is set only once this node has everything that the peer had
-    // at some moment after loading.
-    return read.barrier != 0 && peer.joined_us != 0 && barriers_.answer_of(peer.replica.node) >= read.barrier;
+    return answer != read.answers.end() && answer->second.leq(delta_.joined());
 }
 
 void read_tracker::ask_linked(poll& read) {
@@ -73,9 +68,8 @@ void read_tracker::ask_linked(poll& read) {
 
 [[gnu::cold]] std::optional<std::vector<node_id>> read_tracker::find_missing_witnesses(poll& read) {
     acknowledgements found = count(read);
-    const ack_exchange& acks = delta_.acks();
     // An emptied member may have confirmed the same writes, and have loaded from one that lacks them.
-    for (const auto& [node, row] : acks.members().rows()) {
+    for (const auto& [node, row] : delta_.members().rows()) {
         if (row.may_lack_writes() && node != delta_.self().node && std::erase(found.nodes, node) > 0) {
             found.missing.insert(std::ranges::lower_bound(found.missing, node), node);
             --found.others;
@@ -88,40 +82,7 @@ void read_tracker::ask_linked(poll& read) {
     }
     ask_linked(read);
     std::erase(found.missing, delta_.self().node);
-    const auto is_distant = [&acks](node_id node) {
-        const known_peer* const peer = acks.peers().find(node);
-        return peer != nullptr && !peer->is_retired && !acks.neighbours().is_linked(node);
-    };
-    if (read.barrier == 0 && std::ranges::any_of(found.missing, is_distant)) {
-        read.barrier = barriers_.ask();
-    }
     return std::move(found.missing);
-}
-
-void read_tracker::ask(poll& read, consistency_level wanted) {
-    const ack_exchange& acks = delta_.acks();
-    ask_linked(read);
-    if (read.barrier != 0) {
-        return;
-    }
-    // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
-    std::vector<crdt::replica_id> asked;
-    for (const auto& [id, link] : acks.links()) {
-        if (read.probes.contains(id)) {
-            asked.push_back(link.peer);
-        }
-    }
-    std::ranges::sort(asked);
-    const auto is_asked = [&](const known_peer& peer) {
-        return std::ranges::binary_search(asked, peer.replica);
-    };
-    const auto is_present = [](const known_peer& peer) {
-        return !peer.is_retired;
-    };
-    if (acks.has_opened() && !wanted.is_met_by(members_.count(true, is_asked)) &&
-        wanted.is_met_by(members_.count(true, is_present))) {
-        read.barrier = barriers_.ask();
-    }
 }
 
 } // namespace phoenix::replication::detail

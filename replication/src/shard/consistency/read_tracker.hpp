@@ -4,9 +4,8 @@
 //
 // A member acknowledges a read once this node has joined everything that the member had at some moment after the read
 // began. Earlier reports prove nothing, so each read asks again. It sends a question (probe_log.hpp) to each linked
-// member. It asks the other members with a barrier, which peers relay (barriers.hpp). Concurrent reads share their
-// messages. A member that is loading does not count, since it may have lost writes that it acknowledged before its
-// restart.
+// member. Concurrent reads share their messages. A member that is loading does not count, since it may have lost writes
+// that it acknowledged before its restart.
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -19,7 +18,6 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/consistency/quorum.hpp"
-#include "shard/progress/barriers.hpp"
 #include "shard/replicator/replicator.hpp"
 
 #include <cstdint>
@@ -33,25 +31,22 @@ class read_tracker {
 public:
     /// The progress of one read.
     struct poll {
-        /// The incarnation that asked. Barriers are answered only for that one, so a later incarnation starts over.
+        /// The incarnation that asked. A later incarnation starts over.
         crdt::replica_id self;
         /// The number of the question on each link; 0 once it is answered.
         std::map<link_id, std::uint64_t> probes;
         /// The vector that each process had when it answered.
         std::map<crdt::replica_id, batch_vector> answers;
-        /// The number of the barrier; 0 if none was needed so far.
-        std::uint64_t barrier = 0;
     };
 
     /// The arguments must outlive the tracker. Setting `work` must cause a tick of the protocols.
-    read_tracker(net::loop& owner, replicator& sync, barriers& relayed, const quorum& members,
-                 net::event& work) noexcept
-        : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
+    read_tracker(net::loop& owner, replicator& sync, const quorum& members, net::event& work) noexcept
+        : loop_(owner), delta_(sync), members_(members), work_(work) {}
 
     [[nodiscard]] net::task<result<acknowledgements>> read_barrier(consistency_level wanted,
                                                                    net::nanoseconds timeout);
 
-    /// The steps of read_barrier(), for a caller that repeats them after each tick. Only linked members are asked.
+    /// The steps of read_barrier(), for a caller that repeats them after each tick.
     [[nodiscard]] acknowledgements count(poll& read) const;
     void ask_linked(poll& read);
 
@@ -67,11 +62,9 @@ public:
 private:
     void collect_answers(poll& read) const;
     [[nodiscard]] bool has_acknowledged(const poll& read, const known_peer& peer) const;
-    void ask(poll& read, consistency_level wanted);
 
     net::loop& loop_;
     replicator& delta_;
-    barriers& barriers_;
     const quorum& members_;
     net::event& work_;
     change_signal ticked_;

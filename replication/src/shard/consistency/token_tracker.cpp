@@ -5,8 +5,6 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "shard/progress/progress_queries.hpp"
-
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -72,17 +70,17 @@ void token_tracker::raise_agreed(const batch_vector& seen) {
         const auto agreed = agreed_below_.find(each.first);
         return agreed != agreed_below_.end() && agreed->second >= each.second;
     });
-    const ack_exchange& acks = delta_.acks();
-    if (candidates.empty() || !acks.has_opened()) {
+    const shard_membership& others = delta_.others();
+    if (candidates.empty() || !others.has_opened()) {
         return;
     }
     // A hash matches only equal entries. A member with more batches than this node would never reach the token.
-    const std::vector<node_id> members = acks.other_members();
+    const std::vector<node_id> members = others.other_members();
     for (const auto& each : candidates) {
         const std::uint64_t own = hash_former(seen, each.first, each.second);
         const auto agrees = [&](node_id member) {
-            const known_peer* const known = acks.peers().find(member);
-            return known != nullptr && hash_former(known->has.entries(), each.first, each.second) == own;
+            const known_peer* const known = others.find_latest(member);
+            return known != nullptr && hash_former(known->has, each.first, each.second) == own;
         };
         if (std::ranges::all_of(members, agrees)) {
             agreed_below_[each.first] = each.second;

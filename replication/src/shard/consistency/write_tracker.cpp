@@ -72,8 +72,8 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     // A peer also acknowledges batches whose changes it has skipped, so its vector alone is no proof.
     return members_.count(has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
-                                    : batches.leq(peer.has.entries())) &&
-               delta_.acks().has_applied_all(peer.replica.node, mark.type);
+                                    : batches.leq(peer.has)) &&
+               delta_.others().has_applied_all(peer.replica.node, mark.type);
     });
 }
 
@@ -111,8 +111,7 @@ void write_tracker::request_sync(const write_mark& mark, consistency_level wante
 }
 
 std::uint64_t write_tracker::progress() const noexcept {
-    const ack_exchange& acks = delta_.acks();
-    return acks.peers().changes().count() + delta_.members().changes().count() + on_disk_.changes();
+    return delta_.others().peers().changes() + delta_.members().changes().count() + on_disk_.changes();
 }
 
 void write_tracker::update() {

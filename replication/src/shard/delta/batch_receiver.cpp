@@ -45,7 +45,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
     };
     // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
     // join, because an invalid entry throws while the entries before it stay joined.
-    context_.acks.receive_timestamp({head.latest.wall_us, head.latest.logical});
+    context_.acks.guard().receive_timestamp({head.latest.wall_us, head.latest.logical});
     try {
         feed(joiner);
     } catch (const std::system_error& e) {
@@ -80,7 +80,7 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
         throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
     }
     const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
-    context_.acks.check_types(from_, batch.entries());
+    context_.acks.guard().check_types(from_.peer, batch.entries());
     const bool is_wanted = begin_batch(now, batch.head());
     if (atomic_) {
         ++frames_received_;
@@ -168,7 +168,7 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
                     fmt::format("expected the first part of a batch, found the part from byte {}",
                                 message.part.offset));
     }
-    context_.acks.check_type(from_, message.part.type, key_text(message.part.key));
+    context_.acks.guard().check_type(from_.peer, message.part.type, key_text(message.part.key));
     const bool is_wanted = begin_batch(now, message.head);
     parts_.emplace(incoming_batch{});
     parts_->head = message.head;

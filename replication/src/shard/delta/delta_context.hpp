@@ -11,6 +11,7 @@
 #include "shard/delta/joined_batches.hpp"
 #include "shard/delta/watermarks.hpp"
 #include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/change_history.hpp"
 
 #include <map>
 #include <set>
@@ -24,6 +25,7 @@ struct delta_context {
     const delta_options& options;
     joined_batches& joined;
     ack_exchange& acks;
+    change_history& history;
     member_list& members;
     protocol_output& out;
     delta_counters& counters;
@@ -35,7 +37,7 @@ struct delta_context {
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
     /// For each origin, the last batch that may hold a block: changes that must become visible together.
     batch_vector kept_together = {};
-    watermarks marks{objects, acks};
+    watermarks marks{objects, joined.vector, history};
 };
 
 } // namespace phoenix::replication

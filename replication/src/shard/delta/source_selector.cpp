@@ -2,8 +2,6 @@
 
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "shard/progress/ack_writer.hpp"
-
 #include <algorithm>
 #include <tuple>
 

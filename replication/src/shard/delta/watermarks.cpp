@@ -74,21 +74,21 @@ std::uint64_t omission_hash(const stored_object& object) noexcept {
 }
 
 void watermarks::raise(const watermark& mark) {
-    PHOENIX_ASSERT(mark.batches.leq(acks_.joined()), "a node has the batches of its watermark",
+    PHOENIX_ASSERT(mark.batches.leq(joined_.entries()), "a node has the batches of its watermark",
                    mark.batches.size());
     own_.batches.merge(mark.batches);
     own_.dots.merge(mark.dots);
     crdt::dot_clock& clock = objects_.dots();
     clock.forgotten = std::min(own_.dots.at(objects_.self()), clock.floor);
-    update_acks();
+    update_history();
 }
 
-void watermarks::update_acks() {
+void watermarks::update_history() {
     batch_vector all = own_.batches;
     for (const kept_mark& each : kept_) {
         all.merge(each.mark.batches);
     }
-    acks_.set_watermark(std::move(all));
+    history_.set_watermark(std::move(all));
 }
 
 const stored_object* watermarks::find(std::uint64_t type, std::string_view key) const {
@@ -139,13 +139,13 @@ void watermarks::note_batch(std::size_t index) {
 void watermarks::begin_transfer(const crdt::replica_id& sender, const watermark& theirs,
                                 bool is_sender_behind) {
     is_sender_behind_ = is_sender_behind;
-    if (theirs.batches.leq(acks_.joined())) {
+    if (theirs.batches.leq(joined_.entries())) {
         return;
     }
     const auto earlier = std::ranges::find_if(
         kept_, [&](const kept_mark& each) { return each.sender == sender && each.mark == theirs; });
     incoming_ = earlier != kept_.end() ? &*earlier : &kept_.emplace_back(kept_mark{theirs, sender});
-    update_acks();
+    update_history();
 }
 
 join_marks watermarks::for_transfer(std::uint64_t type, std::string_view key) {
@@ -243,12 +243,12 @@ void watermarks::keep(const watermark& mark, const std::function<bool(const stor
             add_index(added.joined, index);
         }
     }
-    update_acks();
+    update_history();
 }
 
 void watermarks::drop_covered() {
     if (has_kept()) [[unlikely]] {
-        drop_if([this](const kept_mark& each) { return each.mark.batches.leq(acks_.joined()); });
+        drop_if([this](const kept_mark& each) { return each.mark.batches.leq(joined_.entries()); });
     }
 }
 
@@ -264,7 +264,7 @@ void watermarks::drop_if(const std::function<bool(const kept_mark&)>& is_unneede
         return is_dropped;
     });
     if (dropped > 0) {
-        update_acks();
+        update_history();
     }
 }
 

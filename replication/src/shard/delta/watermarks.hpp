@@ -24,7 +24,8 @@
 #include <phoenix/replication/detail/store/object_store.hpp>
 
 #include "base/batch_vector.hpp"
-#include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/change_history.hpp"
+#include "shard/progress/tracked_vector.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -57,8 +58,9 @@ public:
     /// Receives the index of an object that a kept watermark may have changed, and the batches of that watermark.
     using change_callback = std::function<void(std::size_t, const batch_vector&)>;
 
-    /// Both arguments must outlive this object.
-    watermarks(object_store& objects, ack_exchange& acks) noexcept : objects_(objects), acks_(acks) {}
+    /// `joined` is this node's version vector. All arguments must outlive this object.
+    watermarks(object_store& objects, const tracked_vector& joined, change_history& history) noexcept
+        : objects_(objects), joined_(joined), history_(history) {}
 
     watermarks(const watermarks&) = delete;
     watermarks& operator=(const watermarks&) = delete;
@@ -163,11 +165,12 @@ private:
     collect_own(std::uint64_t type, std::string_view key, bool includes_own, const kept_mark* skipped);
     void sweep(std::size_t index);
     void drop_if(const std::function<bool(const kept_mark&)>& is_unneeded);
-    /// Tells `acks_` which batches a peer needs for repairs.
-    void update_acks();
+    /// Tells `history_` which batches a peer needs for repairs.
+    void update_history();
 
     object_store& objects_;
-    ack_exchange& acks_;
+    const tracked_vector& joined_;
+    change_history& history_;
     change_callback changed_;
     /// This node has joined all its batches.
     watermark own_;

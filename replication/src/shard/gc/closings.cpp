@@ -143,8 +143,10 @@ void closings::send_reports(protocol_output& out) {
             std::exchange(link.promised, promised.id) != promised.id && promised.exists();
         const bool has_news = std::exchange(link.news, ledger_.news()) != ledger_.news();
         // A holder gets the offer from the closer if it can. Otherwise, each closing would send N * N views.
+        const auto acked = acks_.links().find(id);
         const bool has_offer = promised.has(link.peer) && closer != delta_.self() &&
-                               (link.peer == closer || acks_.are_linked(link.peer, closer.node));
+                               (link.peer == closer || (acked != acks_.links().end() &&
+                                                        acks_.is_common_peer(acked->second, closer)));
         if (!has_news && (!has_promised || has_offer) && (!has_completed || completed().has(link.peer))) {
             if (has_completed) {
                 out.send(id, codec::encode(codec::closing_report{.completed = completed().id}, frames));
@@ -302,15 +304,15 @@ node_id closings::find_guest() const {
     const auto guest = std::ranges::find_if(met_, [this](node_id node) {
         const auto row = members_.rows().find(node);
         return row != members_.rows().end() && !members_.is_listed(node) && !row->second.is_removed() &&
-               !row->second.is_banned() && !acks_.neighbours().is_linked(node);
+               !row->second.is_banned() && !delta_.others().is_linked(node);
     });
     return guest != met_.end() ? *guest : node_id();
 }
 
 node_id closings::find_absent() const {
     const std::vector<node_id> others = barriers_.participants();
-    const auto absent = std::ranges::find_if(
-        others, [this](node_id node) { return !acks_.neighbours().is_reachable(now_, node); });
+    const auto absent =
+        std::ranges::find_if(others, [this](node_id node) { return !delta_.others().is_linked(node); });
     return absent != others.end() ? *absent : find_guest();
 }
 
@@ -370,7 +372,7 @@ void closings::open_if_wanted() {
     }
     // A barrier that waits for an absent holder would keep an idle shard awake.
     const bool is_complete = find_absent() == 0;
-    if (is_first && is_complete && view() != 0 && acks_.knows_members()) {
+    if (is_first && is_complete && view() != 0 && delta_.others().knows_members()) {
         is_opening_ = true;
         request_ = barriers_.ask();
         return;

@@ -48,8 +48,8 @@ class closings final : public builtin_protocol {
 public:
     /// The arguments must outlive the protocol. `ticked` is notified at the end of each tick.
     closings(replicator& delta, barriers& rounds, const gc_options& options, change_signal& ticked) noexcept
-        : delta_(delta), acks_(delta.acks()), members_(acks_.members()), ledger_(members_.closings()),
-          barriers_(rounds), options_(options), ticked_(ticked) {}
+        : delta_(delta), acks_(delta.acks()), members_(delta.others().members()),
+          ledger_(members_.closings()), barriers_(rounds), options_(options), ticked_(ticked) {}
 
     [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
@@ -127,7 +127,7 @@ private:
     [[nodiscard]] crdt::dot_vector find_ended() const;
     /// Returns a node that has had a link to this process, and is neither a participant nor removed; 0 if there is none.
     [[nodiscard]] node_id find_guest() const;
-    /// Returns a guest, or else a participant that cannot be reached; 0 if there is none.
+    /// Returns a guest, or else a participant without a link; 0 if there is none.
     [[nodiscard]] node_id find_absent() const;
     /// Returns barriers::view(); 0 while this node may not know all holders.
     [[nodiscard]] std::uint64_t view() const;

@@ -13,9 +13,9 @@ constexpr std::size_t steps_per_removal = 4;
 
 } // namespace
 
-expiry_sweeper::expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
-                               const memory_census& census, const gc_options& options)
-    : objects_(objects), acks_(acks), barriers_(rounds), census_(census), options_(options) {
+expiry_sweeper::expiry_sweeper(object_store& objects, ack_exchange& acks, const settled_time& times,
+                               const barriers& rounds, const memory_census& census, const gc_options& options)
+    : objects_(objects), acks_(acks), times_(times), barriers_(rounds), census_(census), options_(options) {
     if (std::ranges::any_of(objects_.types().all(), &object_type::is_expirable)) {
         objects_.add_observer(*this);
     }
@@ -42,12 +42,12 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
 
 std::uint64_t expiry_sweeper::due_time() const {
     // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
-    const std::uint64_t stable = acks_.stable_time();
+    const std::uint64_t stable = times_.stable();
     if (!census_.is_pressed()) {
         return stable;
     }
     // Members that are linked and answer in time are worth the wait.
-    const std::uint64_t early = acks_.overlap_time();
+    const std::uint64_t early = times_.overlap();
     const auto patience = static_cast<std::uint64_t>(options_.interval / std::chrono::microseconds(1));
     return acks_.can_ask_for_times() && early < stable + patience ? stable : std::max(stable, early);
 }
@@ -69,7 +69,7 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     if (!is_short && !barriers_.is_first_member()) {
         return may_sleep ? net::no_deadline : next_.usual;
     }
-    const std::uint64_t stable = acks_.stable_time();
+    const std::uint64_t stable = times_.stable();
     const std::uint64_t settled = due_time();
     net::background_slice slice = objects_.background();
     do {

@@ -21,8 +21,8 @@ namespace phoenix::replication {
 class expiry_sweeper final : private change_observer {
 public:
     /// The arguments must outlive the sweeper. Precondition: the store is empty.
-    expiry_sweeper(object_store& objects, ack_exchange& acks, const barriers& rounds,
-                   const memory_census& census, const gc_options& options);
+    expiry_sweeper(object_store& objects, ack_exchange& acks, const settled_time& times,
+                   const barriers& rounds, const memory_census& census, const gc_options& options);
 
     expiry_sweeper(const expiry_sweeper&) = delete;
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
@@ -53,6 +53,7 @@ private:
 
     object_store& objects_;
     ack_exchange& acks_;
+    const settled_time& times_;
     const barriers& barriers_;
     const memory_census& census_;
     const gc_options& options_;

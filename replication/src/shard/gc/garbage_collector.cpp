@@ -31,7 +31,7 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
       pruner_(folding_, objects_, delta_, closings_, options_),
       rights_(taking_over_, objects_, delta_, barriers_, closings_, options_),
       incarnations_(retiring_, objects_, delta_, closings_, options_),
-      expiry_(objects_, acks_, barriers_, census_, options_) {
+      expiry_(objects_, acks_, delta_.times(), barriers_, census_, options_) {
     options_.validate();
     objects_.set_joined_dots(delta_.joined_dots());
     census_.set_obstacle([this] {
@@ -105,9 +105,8 @@ void garbage_collector::report_late_renewals(net::monotonic_time now, protocol_o
 }
 
 std::vector<node_id> garbage_collector::absent() const {
-    std::vector<node_id> nodes = acks_.other_members();
-    std::erase_if(nodes,
-                  [this](node_id node) { return acks_.neighbours().is_reachable(host_.loop.now(), node); });
+    std::vector<node_id> nodes = delta_.others().other_members();
+    std::erase_if(nodes, [this](node_id node) { return delta_.others().is_linked(node); });
     return nodes;
 }
 
@@ -120,7 +119,7 @@ void garbage_collector::check_absences(net::monotonic_time now, protocol_output&
         std::exchange(expired_early_, expiry_.expired_early()) != expiry_.expired_early();
     const bool is_early =
         !nodes.empty() && (has_expired || (census_.is_pressed() && census_.expired_bytes() > 0 &&
-                                           expiry_.due_time() > acks_.stable_time()));
+                                           expiry_.due_time() > delta_.times().stable()));
     if (is_early && !has_warned_of_expiry_) {
         out.log(
             net::log_level::warning, "early_expiry",
@@ -130,14 +129,12 @@ void garbage_collector::check_absences(net::monotonic_time now, protocol_output&
             {{"peer", nodes.front()}});
     }
     has_warned_of_expiry_ = !nodes.empty() && (has_warned_of_expiry_ || is_early);
-    const bool are_all_linked = std::ranges::all_of(
-        acks_.other_members(), [this](node_id node) { return acks_.neighbours().is_linked(node); });
-    check_due_ = are_all_linked && !named_nodes_ ? net::no_deadline : net::later(now, options_.interval);
+    check_due_ = nodes.empty() && !named_nodes_ ? net::no_deadline : net::later(now, options_.interval);
 }
 
 void garbage_collector::await_unknown_nodes(std::function<std::size_t()> named_nodes) {
     named_nodes_ = std::move(named_nodes);
-    acks_.set_unknown_members(count_unknown_nodes());
+    delta_.times().set_unknown_members(count_unknown_nodes());
     check_due_ = {};
 }
 
@@ -163,7 +160,7 @@ void garbage_collector::check_unknown_nodes(protocol_output& out) {
                 {{"unknown", unknown}});
         unknown = 0;
     }
-    acks_.set_unknown_members(unknown);
+    delta_.times().set_unknown_members(unknown);
     if (unknown == 0) {
         named_nodes_ = nullptr;
     }

@@ -128,9 +128,9 @@ net::task<> tombstone_collector::raise_watermark(collection& round) {
         co_await procedure_.until(has_news, deadline);
     }
     const auto has_batches = [&](node_id node) {
-        return delta_.acks().has_joined(node, round.mark.batches);
+        return delta_.others().has_joined(node, round.mark.batches);
     };
-    early_collections_ += std::ranges::all_of(delta_.acks().other_members(), has_batches) ? 0 : 1;
+    early_collections_ += std::ranges::all_of(delta_.others().other_members(), has_batches) ? 0 : 1;
     delta_.raise_watermark(round.mark);
 }
 

@@ -2,13 +2,9 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
-#include <phoenix/replication/error.hpp>
 
 #include "base/options_check.hpp"
 #include "base/pacing.hpp"
-#include "shard/progress/ack_writer.hpp"
-
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -25,27 +21,26 @@ constexpr int spare_reports_burst = 8;
 
 } // namespace
 
-ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
-                           const codec::limits& frames, protocol_output& out, member_list& members)
-    : objects_(objects), joined_(joined), options_(options), frames_(frames), out_(out), members_(members),
-      peers_(objects.self().node), around_(peers_), guard_(objects.self(), joined, peers_, options) {}
+ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, shard_membership& others,
+                           const settled_time& times, const ack_options& options, const codec::limits& frames,
+                           protocol_output& out)
+    : objects_(objects), joined_(joined), others_(others), times_(times), options_(options), frames_(frames),
+      out_(out), guard_(objects, joined, others, options) {}
 
 // --- Links.
 
 peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
     guard_.check_node(peer, peer);
-    peers_.meet_on_link(now, peer);
     dependents_.reserve(links_.size() + 1);
-    peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
+    peer_link& made = links_.try_emplace(link, link, peer).first->second;
     agenda_.add(made);
+    others_.peers().link_up(peer);
     by_peer_[peer] = &made;
-    update_neighbourhood();
-    peers_.set_present(peer.node);
+    links_changed();
     all_due_ = net::no_deadline;
     schedule_on(made, now);
     // The ack to the other peers is less urgent: it only tells them about the new link.
     schedule(net::later(now, options_.interval));
-    check();
     return made;
 }
 
@@ -53,13 +48,13 @@ void ack_exchange::link_down(net::monotonic_time now, link_id link) {
     if (const auto found = links_.find(link); found != links_.end()) {
         agenda_.remove(found->second);
         std::erase(dependents_, &found->second);
-        by_peer_.erase(found->second.peer);
+        if (by_peer_.erase(found->second.peer) > 0) {
+            others_.peers().link_down(found->second.peer.node);
+        }
         links_.erase(found);
-        update_neighbourhood();
-        retire_absent(now);
+        links_changed();
         schedule(now);
     }
-    check();
 }
 
 peer_link* ack_exchange::find_link(const crdt::replica_id& peer) noexcept {
@@ -67,29 +62,30 @@ peer_link* ack_exchange::find_link(const crdt::replica_id& peer) noexcept {
     return found != by_peer_.end() ? found->second : nullptr;
 }
 
-void ack_exchange::update_neighbourhood() {
-    std::vector<crdt::replica_id> linked;
-    for (const auto& [id, link] : links_) {
-        linked.push_back(link.peer);
-    }
-    around_.set_linked(std::move(linked));
+void ack_exchange::links_changed() noexcept {
+    ++link_changes_;
+    // FNV-1a, over numbers in little-endian order.
+    std::uint64_t hash = 0xcbf2'9ce4'8422'2325;
+    const auto add = [&hash](const crdt::replica_id& process) {
+        for (const std::uint64_t number : {std::uint64_t{process.node}, process.incarnation}) {
+            for (int shift = 0; shift < 64; shift += 8) {
+                hash = (hash ^ ((number >> shift) & 0xff)) * 0x100'0000'01b3;
+            }
+        }
+    };
+    const auto later = by_peer_.upper_bound(objects_.self());
+    std::ranges::for_each(by_peer_.begin(), later, add, &decltype(by_peer_)::value_type::first);
+    add(objects_.self());
+    std::ranges::for_each(later, by_peer_.end(), add, &decltype(by_peer_)::value_type::first);
+    links_hash_ = hash | 1;
     for (auto& [id, link] : links_) {
         update_dependence(link);
     }
 }
 
-bool ack_exchange::has_same_peers(const peer_link& link) const noexcept {
-    const auto is_near = [this](node_id node) {
-        return node == peers_.self() || around_.is_linked(node);
-    };
-    const known_peer* const peer = peers_.find(link.peer);
-    return peer != nullptr && peer->neighbours.size() == links_.size() &&
-           std::ranges::all_of(peer->neighbours, is_near);
-}
-
 void ack_exchange::update_dependence(peer_link& link) noexcept {
     const bool is_dependent =
-        phase_ != codec::node_phase::open || link.phase != codec::node_phase::open || !has_same_peers(link);
+        phase() != codec::node_phase::open || link.phase != codec::node_phase::open || !has_same_peers(link);
     if (std::exchange(link.is_dependent, is_dependent) == is_dependent) {
         return;
     }
@@ -100,29 +96,15 @@ void ack_exchange::update_dependence(peer_link& link) noexcept {
     }
 }
 
-void ack_exchange::retire_absent(net::monotonic_time now) {
-    std::vector<node_id> absent;
-    for (const auto& [node, known] : peers_.all()) {
-        if (!known.is_retired && !around_.is_present(now, known)) {
-            absent.push_back(node_id(node));
-        }
-    }
-    for (const node_id node : absent) {
-        peers_.retire(node);
-    }
-}
-
 // --- The phase of this node.
 
 void ack_exchange::set_phase(codec::node_phase phase) noexcept {
-    phase_ = phase;
+    others_.set_phase(phase);
     empty_hops_ = 0;
-    has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
     for (auto& [id, link] : links_) {
         update_dependence(link);
     }
     schedule_all({});
-    check();
 }
 
 void ack_exchange::set_empty_hops(std::uint32_t hops) noexcept {
@@ -139,10 +121,9 @@ void ack_exchange::ask_all() noexcept {
 }
 
 void ack_exchange::time_stepped_back() {
-    peers_.forget_times_after(objects_.wall_time());
+    others_.peers().forget_times_after(objects_.wall_time());
     for (auto& [id, link] : links_) {
         link.claim.reset();
-        link.others.forget_times();
     }
 }
 
@@ -228,7 +209,7 @@ void ack_exchange::spend_reports(net::monotonic_time now) noexcept {
 
 void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept {
     for (auto& [id, link] : links_) {
-        if (link.has.at(origin) == 0 && !are_linked(link.peer, origin.node)) {
+        if (link.has.at(origin) == 0 && !is_common_peer(link, origin)) {
             schedule_on(link, now);
         }
     }
@@ -305,7 +286,7 @@ net::monotonic_time ack_exchange::next_page(net::monotonic_time now) const noexc
 }
 
 bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
-    return to.page_due <= now || to.reported_phase != phase_ || to.probes.has_unanswered() || to.owes_times;
+    return to.page_due <= now || to.reported_phase != phase() || to.probes.has_unanswered() || to.owes_time;
 }
 
 bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
@@ -313,7 +294,7 @@ bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
 }
 
 void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_time other_due) {
-    settle_claim(now, to);
+    settle_claim(to);
     if (const std::uint64_t made = joined_.at(objects_.self()); made > to.last_own_told) {
         // The batch was not sent, or takes long. Without an ack, the peer would not know that it is missing.
         to.last_own_told = made;
@@ -331,19 +312,31 @@ void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_
     agenda_.set_timer(to, std::min({to.ack_due, to.page_due, to.receipt_due, other_due}));
 }
 
-codec::ack ack_exchange::empty_ack() const {
+void ack_exchange::write(const peer_link& to, codec::ack& message) {
     const crdt::timestamp& latest = objects_.timestamps().last();
-    return {.latest = {latest.wall_us, latest.logical}, .phase = phase_, .empty_hops = empty_hops_};
+    message.latest = {latest.wall_us, latest.logical};
+    message.phase = phase();
+    message.empty_hops = empty_hops_;
+    // The time and the answer refer to the whole vector, so only the last frame has them.
+    for (const std::size_t room = entries_per_frame(frames_); message.has.size() > room;) {
+        const auto end = message.has.begin() + static_cast<std::ptrdiff_t>(room);
+        const codec::ack piece{.has = {message.has.begin(), end},
+                               .latest = message.latest,
+                               .phase = message.phase,
+                               .has_more = true,
+                               .empty_hops = empty_hops_};
+        out_.send(to.id, codec::encode(piece, frames_));
+        message.has.erase(message.has.begin(), end);
+    }
+    out_.send(to.id, codec::encode(message, frames_));
 }
 
 void ack_exchange::acknowledge(peer_link& to, std::vector<codec::vector_entry> entries) {
-    codec::peer_ack own{.about = to_wire(objects_.self()), .has = std::move(entries)};
     to.delivered.clear();
     to.receipt_due = net::no_deadline;
-    if (!own.has.empty()) {
-        ack_writer writer(empty_ack(), frames_, out_, to.id);
-        writer.add(std::move(own));
-        writer.finish(!to.has_relayed_all);
+    if (!entries.empty()) {
+        codec::ack message{.has = std::move(entries)};
+        write(to, message);
     }
 }
 
@@ -355,74 +348,49 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     to.ack_due = to.receipt_due = net::no_deadline;
     to.delivered.clear();
     all_due_ = net::no_deadline;
-    codec::peer_ack own;
-    own.about = to_wire(objects_.self());
-    own.has = to.own.take_unreported(joined_);
+    codec::ack message{.has = to.own.take_unreported(joined_)};
     if (is_periodic) {
         to.page_due = next_page(now);
         to.owes_page = false;
     }
     if (has_page) {
-        to.own.add_page(joined_, own.has);
+        to.own.add_page(joined_, message.has);
     }
-    own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
-    own.neighbours = own.tells_neighbours ? to_wire(around_.linked()) : std::vector<std::uint64_t>();
-    if (has_time && has_opened_) {
+    message.links = has_page || to.reported_links_hash != links_hash_ ? links_hash_ : 0;
+    if (has_time && has_opened()) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
-        // Subtract one microsecond, since further writes can still happen in the current microsecond.
-        own.joined_us = objects_.is_time_provisional() ? ++provisional_acks_
-                                                       : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
-        own.stable_us = settled_here();
+        // Subtract one microsecond, since further writes can still happen in the current microsecond. The time 1 settles
+        // nothing, but shows that this node has loaded.
+        message.joined_us =
+            objects_.is_time_provisional() ? 1 : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
+        message.stable_us = times_.here();
     }
-    std::vector<codec::peer_ack> rows;
-    to.others.add_rows(now, to.probes, rows, 2 * pace().round());
-    if (is_periodic || own.tells_neighbours) {
-        add_rival(to, rows);
-    }
-    if (std::exchange(to.owes_times, false)) {
-        add_neighbour_times(to, rows);
-    }
-    const bool tells_all = to.others.has_sent_all();
-    if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.probes.has_unsent() &&
-        tells_all == to.has_relayed_all && to.reported_empty_hops == empty_hops_) {
+    add_rival(to, is_periodic || message.links != 0, message);
+    if (message.has.empty() && message.links == 0 && !has_time && message.rival == 0 &&
+        !to.probes.has_unsent() && to.reported_empty_hops == empty_hops_) {
         return;
     }
-    to.has_relayed_all = tells_all;
-    to.neighbours_revision = around_.revision();
-    to.reported_phase = phase_;
+    to.owes_time = false;
+    to.reported_links_hash = links_hash_;
+    to.reported_phase = phase();
     to.reported_empty_hops = empty_hops_;
-    codec::ack head = empty_ack();
-    head.asks = to.probes.take_probe();
-    head.answers = to.probes.take_unanswered();
-    ack_writer writer(std::move(head), frames_, out_, to.id);
-    writer.add(std::move(own));
-    for (codec::peer_ack& each : rows) {
-        writer.add(std::move(each));
-    }
-    writer.finish(!tells_all);
+    message.asks = to.probes.take_probe();
+    message.answers = to.probes.take_unanswered();
+    message.wants_times = std::exchange(to.wants_times, false);
+    write(to, message);
 }
 
-void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const {
-    const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
-    if (latest != to.peer && by_peer_.contains(latest)) {
-        std::erase_if(rows, [&](const codec::peer_ack& each) { return each.about.node == latest.node; });
-        rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+void ack_exchange::add_rival(peer_link& to, bool repeats, codec::ack& message) const {
+    const crdt::replica_id latest{to.peer.node, others_.incarnation_of(to.peer.node)};
+    if (latest == to.peer) [[likely]] {
+        return;
     }
-}
-
-void ack_exchange::add_neighbour_times(const peer_link& to, std::vector<codec::peer_ack>& rows) const {
-    // Such a row has the meaning of a relayed one: a peer that has this node's batches has all that the node had then.
-    for (const node_id node : around_.linked()) {
-        const known_peer* const known = peers_.find(node);
-        const auto is_about = [node](const codec::peer_ack& each) {
-            return each.about.node == node;
-        };
-        if (known != nullptr && known->joined_us != 0 && node != to.peer.node && node != peers_.self() &&
-            are_linked(to.peer, node) && std::ranges::none_of(rows, is_about)) {
-            rows.push_back({.about = to_wire(known->replica), .joined_us = known->joined_us});
-        }
+    const bool is_alive = by_peer_.contains(latest);
+    if (std::exchange(to.reported_rival, latest.incarnation) != latest.incarnation || (is_alive && repeats)) {
+        message.rival = latest.incarnation;
+        message.rival_us = is_alive ? objects_.wall_time() : 0;
     }
 }
 
@@ -437,7 +405,7 @@ void ack_exchange::update_sleep(net::monotonic_time now, peer_link& link) const 
 }
 
 bool ack_exchange::is_idle(const peer_link& link) const noexcept {
-    return !link.owes_page && phase_ == codec::node_phase::open && link.phase == codec::node_phase::open &&
+    return !link.owes_page && phase() == codec::node_phase::open && link.phase == codec::node_phase::open &&
            joined().leq(link.has) && link.has.leq(joined()) && !owes_report(link) &&
            std::ranges::all_of(links_, [this](const auto& each) { return has_same_peers(each.second); });
 }
@@ -457,12 +425,19 @@ void ack_exchange::owe_pages(net::monotonic_time now) noexcept {
     }
 }
 
+void ack_exchange::owe_times(net::monotonic_time now) noexcept {
+    for (auto& [id, link] : links_) {
+        link.owes_time = true;
+    }
+    schedule(now);
+}
+
 bool ack_exchange::can_ask_for_times() const {
-    // A member without a link is either absent, and holds the time back anyway, or reports through relays.
+    // A member without a link holds the time back anyway.
     const auto is_linked = [this](node_id node) {
-        return around_.is_linked(node);
+        return others_.is_linked(node);
     };
-    return !objects_.is_time_provisional() && std::ranges::all_of(other_members(), is_linked);
+    return !objects_.is_time_provisional() && std::ranges::all_of(others_.other_members(), is_linked);
 }
 
 bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause, bool is_for_overlap) {
@@ -471,10 +446,10 @@ bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause, 
     }
     if (now >= next_hurried_request_) {
         next_hurried_request_ = net::later(now, std::max(pause, pace().round()));
-        // The first answers bring the members' times. The next probes pass these on, and their answers are settled.
+        // The first probes make the members tell each other their times. The answers to the next ones are settled.
         for (auto& [id, link] : links_) {
             if (!link.probes.awaits_answer()) {
-                link.owes_times = true;
+                link.owes_time = link.wants_times = true;
                 static_cast<void>(ask(id));
             }
         }
@@ -497,19 +472,10 @@ void ack_exchange::request_times(net::monotonic_time now) {
 // --- Incoming acks.
 
 void ack_exchange::check_ack(const peer_link& from, const codec::ack& message) {
-    static const batch_vector nothing;
-    for (const codec::peer_ack& each : message.peers) {
-        const known_peer* const known = peers_.find(from_wire(each.about));
-        const batch_vector& before = known != nullptr ? known->has.entries() : nothing;
-        if (from_wire(each.about) == from.peer) {
-            guard_.check_vector(from.peer, each.has, before);
-        } else {
-            guard_.check_incarnation(from.peer, from_wire(each.about));
-            guard_.check_relayed(from.peer, each.has, before);
-        }
-        ack_guard::check_time(from.peer, each.joined_us);
-        ack_guard::check_time(from.peer, each.stable_us);
-    }
+    const known_peer* const known = others_.peers().find(from.peer);
+    guard_.check_vector(from.peer, message.has, known != nullptr ? known->has : from.has);
+    guard_.check_incarnation(from.peer, {objects_.self().node, message.rival});
+    ack_guard::check_time(from.peer, std::max({message.joined_us, message.stable_us, message.rival_us}));
     from.probes.check_answer(message.answers);
 }
 
@@ -517,7 +483,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     check_ack(from, message);
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends an ack before such
     // objects, and the ack's field `latest` is at least as late as every timestamp in the objects.
-    receive_timestamp({message.latest.wall_us, message.latest.logical});
+    guard_.receive_timestamp({message.latest.wall_us, message.latest.logical});
     if (std::exchange(from.phase, message.phase) != message.phase) {
         update_dependence(from);
         if (message.phase != codec::node_phase::open) {
@@ -525,32 +491,26 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
             schedule_on(from, now);
         }
     }
+    if (message.links != 0 && std::exchange(from.links_hash, message.links) != message.links) {
+        update_dependence(from);
+        // The peer may have lost the link to an origin, and need a new source.
+        schedule_on(from, net::later(now, options_.interval));
+    }
     from.empty_hops = message.empty_hops;
-    from.reported = {};
-    from.has_more = message.tells_more;
-    const auto own = std::ranges::find(message.peers, to_wire(from.peer), &codec::peer_ack::about);
-    if (own != message.peers.end()) {
-        receive_own_row(now, from, *own);
+    from.has_more = message.has_more;
+    from.has_acked = true;
+    // A stopping node reports a time only if it has been open.
+    from.has_loaded = from.phase == codec::node_phase::open || (from.phase == codec::node_phase::stopping &&
+                                                                (from.has_loaded || message.joined_us != 0));
+    from.reported = from_wire(message.has);
+    from.has.merge(from.reported);
+    others_.peers().raise_vector(from.peer, from.reported);
+    guard_.record_rival(message.rival, message.rival_us);
+    if (message.joined_us != 0 || message.stable_us != 0) {
+        receive_times(from, message);
     }
-    std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
-    for (const codec::peer_ack& each : message.peers) {
-        const crdt::replica_id about = from_wire(each.about);
-        if (about.node == objects_.self().node) {
-            guard_.record_own_node(about.incarnation, each.joined_us);
-        } else if (about != from.peer) {
-            receive_relayed_row(now, from, each);
-        }
-        // A sender that is still loading may not have the cluster time.
-        const bool has_own_time = about == from.peer && message.phase == codec::node_phase::loading;
-        if (each.joined_us != 0 && about.node != objects_.self().node && !has_own_time) {
-            joined_us.emplace_back(about, credible(each.joined_us));
-        }
-    }
-    // The times of an earlier ack stay pending until this node has joined all batches that the peer had then. If
-    // newer times replaced them, no time would ever be applied under constant load.
-    if (!from.claim && !joined_us.empty()) {
-        from.claim = peer_link::joined_claim{from.has, std::move(joined_us)};
-        settle_claim(now, from);
+    if (message.wants_times) {
+        owe_times(now);
     }
     if (message.asks != 0) {
         from.probes.receive_probe(message.asks);
@@ -560,80 +520,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
         }
         schedule_on(from, now);
     }
-    const bool is_answer = from.probes.receive_answer(message.answers);
-    if (is_answer && from.others.has_more()) {
-        schedule_on(from, now);
-    }
-    check();
-    return is_answer;
-}
-
-void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
-    from.reported = from_wire(row.has);
-    from.has_acked = true;
-    // A stopping node reports a time only if it has been open.
-    from.has_loaded = from.phase == codec::node_phase::open ||
-                      (from.phase == codec::node_phase::stopping && (from.has_loaded || row.joined_us != 0));
-    from.has.merge(from.reported);
-    known_peer* const known = peers_.meet(from.peer);
-    if (known == nullptr) {
-        // A later process of the same node is known, and `peers_` describes only the latest one.
-        return;
-    }
-    if (row.tells_neighbours && !std::ranges::equal(known->neighbours, row.neighbours)) {
-        for (const node_id node : from_wire(row.neighbours)) {
-            if (!known->is_neighbour(node)) {
-                peers_.set_present(node);
-            }
-        }
-        known->neighbours = from_wire(row.neighbours);
-        update_dependence(from);
-        // The peer may have lost links to nodes that reported to it directly. Relay the acks that it now lacks.
-        from.others.restart();
-        schedule(net::later(now, options_.interval));
-    }
-    const bool has_advanced = peers_.raise_vector(from.peer, from.reported);
-    if (peers_.raise_times(from.peer, 0, credible(row.stable_us)) || has_advanced) {
-        schedule_dependents(net::later(now, options_.interval));
-    }
-}
-
-void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
-    const crdt::replica_id about = from_wire(row.about);
-    guard_.check_node(from.peer, about);
-    const known_peer* const before = peers_.find(about.node);
-    if (before != nullptr && before->replica.incarnation > about.incarnation) {
-        correct_incarnation(from, before->replica);
-        return;
-    }
-    if (before != nullptr && before->replica == about && around_.is_linked(about.node)) {
-        // That node reports to this node directly, and direct acks are more recent than relayed ones.
-        return;
-    }
-    const bool is_new = before == nullptr || before->replica != about;
-    const known_peer& known = *peers_.meet(about);
-    const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
-    bool has_advanced = false;
-    for (const codec::vector_entry& each : row.has) {
-        if (const crdt::replica_id origin = from_wire(each.origin); !guard_.is_unmade(origin, each.number)) {
-            has_advanced = peers_.raise_vector(about, origin, each.number) || has_advanced;
-        }
-    }
-    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.stable_us));
-    from.others.received(known, credible(row.joined_us), credible(row.stable_us), was_up_to_date);
-    if (has_advanced || is_settled_further || row.joined_us > known.joined_us) {
-        peers_.set_relayed(about, now);
-    }
-    if (is_new || has_advanced || is_settled_further) {
-        schedule(net::later(now, options_.interval));
-    }
-}
-
-void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
-    codec::ack message = empty_ack();
-    message.tells_more = !to.has_relayed_all;
-    message.peers.emplace_back().about = to_wire(latest);
-    out_.send(to.id, codec::encode(message, frames_));
+    return from.probes.receive_answer(message.answers);
 }
 
 void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
@@ -646,102 +533,36 @@ void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const
         // The batch may settle the claim, or end the link's sleep.
         agenda_.wake(from);
     }
-    if (peers_.raise_vector(from.peer, origin, number)) {
-        schedule_dependents(net::later(now, options_.interval));
-    }
-}
-
-void ack_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
-    if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("node {} sent key {} with the unknown type {}: expected a type that a node "
-                                "has announced in its welcome",
-                                to_string(from.peer), quote_key(key), type_to_string(type)));
-    }
-}
-
-void ack_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
-    for (const std::uint32_t end : entries.type_ends()) {
-        const codec::entry last = entries[end - 1];
-        check_type(from, last.type, key_text(last.key));
-    }
-}
-
-void ack_exchange::receive_timestamp(const crdt::timestamp& latest) {
-    if (latest <= objects_.timestamps().last()) {
-        return;
-    }
-    if (objects_.timestamps().accepts(latest, objects_.wall_time())) {
-        objects_.timestamps().receive(latest, objects_.wall_time());
-    } else {
-        ++refused_timestamps_;
-    }
+    others_.peers().raise_vector(from.peer, origin, number);
 }
 
 std::uint64_t ack_exchange::held_by_all(const crdt::replica_id& origin) const noexcept {
-    std::uint64_t held = links_.empty() ? 0 : held_by_members(peers_, members_, origin);
+    std::uint64_t held = links_.empty() ? 0 : others_.held_by_members(origin);
     for (const auto& [id, link] : links_) {
         held = std::min(held, link.has.at(origin));
     }
     return held;
 }
 
-// --- Settled time.
+// --- The times of the peers.
 
-void ack_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
+void ack_exchange::receive_times(peer_link& from, const codec::ack& message) {
+    others_.peers().raise_times(from.peer, 0, credible(message.stable_us));
+    // A sender that is still loading may not have the cluster time. The time of an earlier ack stays pending until this
+    // node has joined all batches that the peer had then. If newer times replaced it, no time would ever be applied under
+    // constant load.
+    if (message.joined_us != 0 && message.phase != codec::node_phase::loading && !from.claim) {
+        from.claim = peer_link::joined_claim{from.has, credible(message.joined_us)};
+        settle_claim(from);
+    }
+}
+
+void ack_exchange::settle_claim(peer_link& from) {
     // Control frames overtake batches. A time that counted on arrival would pass changes that are still under way.
-    if (!from.claim || !from.claim->until.leq(joined_.entries())) {
-        return;
+    if (from.claim && from.claim->until.leq(joined())) {
+        others_.peers().raise_times(from.peer, from.claim->joined_us, 0);
+        from.claim.reset();
     }
-    const peer_link::joined_claim claim = *std::exchange(from.claim, std::nullopt);
-    for (const auto& [replica, joined_us] : claim.joined_us) {
-        if (peers_.find(replica) != nullptr && peers_.raise_times(replica, joined_us, 0)) {
-            schedule_dependents(net::later(now, options_.repeat_interval));
-        }
-    }
-}
-
-std::uint64_t ack_exchange::settled_here() const noexcept {
-    // A node does not know all other nodes until it has finished loading.
-    return has_opened_ && unknown_members_ == 0 && !objects_.is_time_provisional()
-               ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
-               : 0;
-}
-
-std::uint64_t ack_exchange::stable_time() const noexcept {
-    return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::stable_us));
-}
-
-std::uint64_t ack_exchange::overlap_time() const {
-    if (!has_opened_ || objects_.is_time_provisional()) {
-        return 0;
-    }
-    const std::uint64_t now = objects_.wall_time();
-    std::vector<node_id> nodes = other_members();
-    nodes.push_back(members_.self());
-    std::vector<std::uint64_t> times(unknown_members_);
-    for (const node_id node : nodes) {
-        const auto row = members_.rows().find(node);
-        // Only the counted copies of a placed shard confirm writes (keyspace/shard_quorum.hpp).
-        if (!members_.is_cluster() && row != members_.rows().end() && row->second.standing.step % 4 == 0) {
-            continue;
-        }
-        // An emptied copy may have been part of the majority, and has forgotten that.
-        const bool is_emptied =
-            members_.is_cluster() && row != members_.rows().end() && row->second.may_lack_writes();
-        const known_peer* const known = peers_.find(node);
-        const std::uint64_t time = node == members_.self() ? now : known != nullptr ? known->joined_us : 0;
-        times.push_back(is_emptied ? 0 : std::min(time, now));
-    }
-    std::ranges::sort(times);
-    return times.empty() ? 0 : times[times.size() / 2];
-}
-
-void ack_exchange::check() const noexcept {
-    PHOENIX_ASSERT(links_.empty() == around_.linked().empty() && around_.linked().size() <= links_.size(),
-                   "the neighbourhood has the nodes of the links", links_.size(), around_.linked().size());
-    PHOENIX_ASSERT(has_opened_ ? phase_ != codec::node_phase::loading : phase_ != codec::node_phase::open,
-                   "an open node has opened, and a loading one has not", phase_, has_opened_);
 }
 
 void ack_options::validate() const {

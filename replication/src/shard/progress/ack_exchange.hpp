@@ -1,17 +1,12 @@
-// The exchange of acks: which batches each node has joined, which nodes it is linked to, and its phase.
+// The exchange of acks, in which a node tells each linked peer its batches, its time and its phase.
 //
-//   ack_exchange acks(objects, joined, options, limits, out, members);
+//   ack_exchange acks(objects, joined, others, times, options, limits, out);
 //   peer_link& peer = acks.link_up(now, link, replica);
 //   acks.receive(now, peer, message);
 //   acks.schedule_report(now);                      // this node has joined a batch
 //   acks.serve(now, peer);                          // sends an ack if one is due
 //
-// A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
-// acknowledge batches. Some acks also contain the sender's time: once the receiver has joined all batches in the
-// report's vector, it has everything that the sender had at that time. A node remembers the latest such time of every
-// other member. The earliest of these times is the node's settled time: the node has everything that any member had
-// then. stable_time() returns the earliest settled time of all members, so every member has all changes that were
-// made before then.
+// A node reports only on itself. The reports go into the shard_membership, and their times make the settled_time advance.
 //
 // If each receiver of a batch told every other, one write would cost N * N frames. So only two kinds of peers get prompt
 // acks: the sender of the batch, and the dependent peers (peer_link::is_dependent). The others learn of the batch from
@@ -22,15 +17,13 @@
 // Changes of links concern all peers. A node with many links reports them in turns (base/pacing.hpp).
 //
 // In a placed shard, periodic acks end on a link once both ends have the same batches. The times then stand
-// still until a node calls request_times(). Relays and rival processes depend on periodic acks, and so prevent this.
+// still until a node calls request_times(). Peers with different links keep them, since these acks reveal a rival process.
 //
 // Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/detail/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
@@ -38,32 +31,26 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/pacing.hpp"
-#include "cluster/member_list.hpp"
-#include "cluster/membership.hpp"
 #include "shard/progress/ack_guard.hpp"
-#include "shard/progress/change_history.hpp"
 #include "shard/progress/link_agenda.hpp"
-#include "shard/progress/neighbourhood.hpp"
 #include "shard/progress/peer_link.hpp"
-#include "shard/progress/peer_table.hpp"
-#include "shard/progress/progress_queries.hpp"
+#include "shard/progress/settled_time.hpp"
+#include "shard/progress/shard_membership.hpp"
 #include "shard/progress/tracked_vector.hpp"
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <map>
-#include <string_view>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
-class ack_exchange final : public membership {
+class ack_exchange {
 public:
     /// `joined` is this node's version vector. All arguments must outlive the exchange.
-    ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
-                 const codec::limits& frames, protocol_output& out, member_list& members);
+    ack_exchange(object_store& objects, const tracked_vector& joined, shard_membership& others,
+                 const settled_time& times, const ack_options& options, const codec::limits& frames,
+                 protocol_output& out);
 
     /// Adds a link, or throws errc::limit_exceeded if there are too many nodes. The result is valid until link_down().
     peer_link& link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer);
@@ -86,13 +73,11 @@ public:
     }
 
     /// The number of times that a link came up or went down.
-    [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
+    [[nodiscard]] std::uint64_t link_changes() const noexcept { return link_changes_; }
 
-    [[nodiscard]] const neighbourhood& neighbours() const noexcept { return around_; }
-
-    /// False if a node is absent (neighbourhood::is_present).
-    [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const {
-        return around_.is_present(now, known);
+    /// True if the peer is known to be linked to `process`: this node is, and the two have the same links.
+    [[nodiscard]] bool is_common_peer(const peer_link& link, const crdt::replica_id& process) const noexcept {
+        return has_same_peers(link) && by_peer_.contains(process);
     }
 
     // --- Incoming acks.
@@ -105,16 +90,6 @@ public:
     /// also has all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
-
-    /// Throws errc::protocol_violation if the peer cannot have data of this type (member_list::may_send).
-    void check_type(const peer_link& from, std::uint64_t type, std::string_view key) const;
-    void check_types(const peer_link& from, const codec::entries_view& entries) const;
-
-    /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
-    void receive_timestamp(const crdt::timestamp& latest);
-
-    /// The number of timestamps that receive_timestamp() has ignored because they were too far ahead.
-    [[nodiscard]] std::uint64_t refused_timestamps() const noexcept { return refused_timestamps_; }
 
     [[nodiscard]] ack_guard& guard() noexcept { return guard_; }
 
@@ -131,7 +106,7 @@ public:
     /// Schedules the reports of a batch that this node has joined: prompt ones to dependent peers, and spare ones.
     void schedule_report(net::monotonic_time now) noexcept;
 
-    /// Schedules an ack to the peers that are not linked to a new origin, so that they can subscribe to its batches.
+    /// Schedules an ack to the peers that may not be linked to a new origin, so that they can subscribe to its batches.
     void announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept;
 
     /// Records that a caller waits until the peers have reported these batches, which other nodes have made. Peers that
@@ -161,15 +136,15 @@ public:
     // --- Idle shards.
 
     /// True if acks, comparisons and the expiry timer rest while the shard is idle. A node has many placed shards.
-    [[nodiscard]] bool sleeps_when_idle() const noexcept { return !members_.is_cluster(); }
+    [[nodiscard]] bool sleeps_when_idle() const noexcept { return !others_.members().is_cluster(); }
 
     /// True if no link has periodic acks at present.
     [[nodiscard]] bool is_asleep() const noexcept;
 
-    /// Makes sleeping members exchange their times. Repeat the call until stable_time() is late enough.
+    /// Makes sleeping members exchange their times. Repeat the call until the stable time is late enough.
     void request_times(net::monotonic_time now);
 
-    /// Makes stable_time() advance within two calls, even if no other member asks for times. Ignores calls within `pause`
+    /// Makes the stable time advance within two calls, even if no other member asks for times. Ignores calls within `pause`
     /// of the last one. Returns false if asking is useless, since the time is provisional or a member is not linked.
     /// With `is_for_overlap`, the latter is no obstacle.
     [[nodiscard]] bool hurry_times(net::monotonic_time now, net::nanoseconds pause, bool is_for_overlap);
@@ -185,14 +160,6 @@ public:
     /// Sets codec::ack::empty_hops, which is reported to peers until the next call of set_phase().
     void set_empty_hops(std::uint32_t hops) noexcept;
 
-    /// Sets the number of further members that may exist. Unless it is 0, no time counts as settled.
-    void set_unknown_members(std::size_t count) noexcept { unknown_members_ = count; }
-
-    [[nodiscard]] bool has_unknown_members() const noexcept { return unknown_members_ > 0; }
-
-    /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
-    void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
-
     /// Asks one peer to report everything that it has, and returns the number of the probe (probe_log.hpp).
     /// Precondition: the link is up.
     [[nodiscard]] std::uint64_t ask(link_id id) {
@@ -206,93 +173,19 @@ public:
     /// Forgets the reported times that lie in the future after the cluster time was set back.
     void time_stepped_back();
 
-    // --- membership
-    [[nodiscard]] const batch_vector& joined() const noexcept override { return joined_.entries(); }
+    // --- The contents of the acks.
 
-    [[nodiscard]] codec::node_phase phase() const noexcept override { return phase_; }
+    [[nodiscard]] const batch_vector& joined() const noexcept { return joined_.entries(); }
 
-    [[nodiscard]] bool has_opened() const noexcept override { return has_opened_; }
+    [[nodiscard]] codec::node_phase phase() const noexcept { return others_.phase(); }
 
-    [[nodiscard]] std::size_t known_nodes() const noexcept override { return peers_.all().size(); }
+    [[nodiscard]] bool has_opened() const noexcept { return others_.has_opened(); }
 
-    [[nodiscard]] std::vector<node_id> other_members() const override {
-        return replication::other_members(peers_, members_);
-    }
-
-    [[nodiscard]] std::uint64_t incarnation_of(node_id node) const noexcept override {
-        const known_peer* const known = peers_.find(node);
-        return known != nullptr ? known->replica.incarnation : 0;
-    }
-
-    [[nodiscard]] bool has_joined(node_id node, const batch_vector& batches) const noexcept override {
-        const known_peer* const known = peers_.find(node);
-        return known != nullptr && batches.leq(known->has.entries());
-    }
-
-    [[nodiscard]] bool are_linked(const crdt::replica_id& peer, node_id node) const noexcept override {
-        const known_peer* const known = peers_.find(peer);
-        return known != nullptr && known->is_neighbour(node);
-    }
-
-    [[nodiscard]] const member_list& members() const noexcept override { return members_; }
-
-    [[nodiscard]] member_list& members() noexcept { return members_; }
-
-    [[nodiscard]] bool knows_members() const override {
-        return !members_.configured().empty() ||
-               (has_opened_ && (members_.rows().size() > 1 || !peers_.all().empty() || !expects_peers_()));
-    }
-
-    // --- The progress of the other nodes.
-
-    [[nodiscard]] const peer_table& peers() const noexcept { return peers_; }
-
-    /// False if the peer has skipped objects or changes that this node can read (member_list::has_all_for).
-    [[nodiscard]] bool is_complete(const peer_link& peer) const noexcept {
-        return members_.has_all_for(peer.peer.node, objects_.self().node);
-    }
-
-    /// False if `node` has skipped changes or objects of a type that is known here. `type` is write_mark::type.
-    [[nodiscard]] bool has_applied_all(node_id node, std::uint64_t type = 0) const noexcept {
-        return has_skipped_none(members_, node, objects_.types(), type);
-    }
+    [[nodiscard]] const shard_membership& others() const noexcept { return others_; }
 
     /// Returns the number up to which all members and linked processes have reported the batches of `origin`; 0 if this
     /// node has no links.
     [[nodiscard]] std::uint64_t held_by_all(const crdt::replica_id& origin) const noexcept;
-
-    /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
-    /// Returns 0 if unknown, for example while a member restarts.
-    [[nodiscard]] std::uint64_t stable_time() const noexcept;
-
-    /// Returns a cluster time such that this node has all changes that a majority had then; 0 if unknown. It has heard
-    /// from copies that overlap every majority, and counts itself. So one of a pair needs no other.
-    [[nodiscard]] std::uint64_t overlap_time() const;
-
-    /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
-    /// have later changes, since this node records change numbers only about once a second.
-    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept {
-        const known_peer* const known = peers_.find(peer);
-        // A peer that lacks the watermark would not learn of its removals from copies of objects.
-        return known != nullptr && has_watermark(peer) ? history_.find(known->has.entries()) : 0;
-    }
-
-    /// Sets the batches of this node's watermarks (shard/delta/watermarks.hpp).
-    void set_watermark(batch_vector batches) noexcept {
-        watermark_revision_ += batches != watermark_ ? 1U : 0U;
-        watermark_ = std::move(batches);
-    }
-
-    /// Increases whenever these batches change.
-    [[nodiscard]] std::uint64_t watermark_revision() const noexcept { return watermark_revision_; }
-
-    /// True if `peer` is known to have these batches.
-    [[nodiscard]] bool has_watermark(const crdt::replica_id& peer) const noexcept {
-        const known_peer* const known = peers_.find(peer);
-        return watermark_.empty() || (known != nullptr && watermark_.leq(known->has.entries()));
-    }
-
-    [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
     void schedule_on(peer_link& link, net::monotonic_time due) noexcept;
@@ -313,25 +206,25 @@ private:
     /// Stops or resumes the periodic acks of a link.
     void update_sleep(net::monotonic_time now, peer_link& link) const noexcept;
     [[nodiscard]] bool is_idle(const peer_link& link) const noexcept;
+
     /// True if this node and the peer are linked to the same other processes.
-    [[nodiscard]] bool has_same_peers(const peer_link& link) const noexcept;
-    /// Returns an ack without rows and probes.
-    [[nodiscard]] codec::ack empty_ack() const;
+    [[nodiscard]] bool has_same_peers(const peer_link& link) const noexcept {
+        return link.links_hash == links_hash_;
+    }
+
     void acknowledge(peer_link& to, std::vector<codec::vector_entry> entries);
-    /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
-    void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
-    /// Adds the times of the nodes that report to the peer by themselves.
-    void add_neighbour_times(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
-    void update_neighbourhood();
-    void retire_absent(net::monotonic_time now);
+    /// Adds the fields that every ack has, and sends the ack in as many frames as its vector needs.
+    void write(const peer_link& to, codec::ack& message);
+    /// Tells the peer of a later process of its node, if that is news, or if the process is linked and `repeats` is true.
+    void add_rival(peer_link& to, bool repeats, codec::ack& message) const;
+    void links_changed() noexcept;
     void check_ack(const peer_link& from, const codec::ack& message);
-    void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
-    void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
-    /// Tells a peer that a later incarnation of a node exists.
-    void correct_incarnation(const peer_link& to, const crdt::replica_id& latest);
-    /// Applies the pending times of the peer's ack (peer_link::claim) if this node has joined all batches that the
+    void receive_times(peer_link& from, const codec::ack& message);
+    /// Makes the next ack on every link carry the time.
+    void owe_times(net::monotonic_time now) noexcept;
+    /// Applies the pending time of the peer's ack (peer_link::claim) if this node has joined all batches that the
     /// peer had when it sent the ack.
-    void settle_claim(net::monotonic_time now, peer_link& from);
+    void settle_claim(peer_link& from);
     [[nodiscard]] bool is_timed(const peer_link& to, net::monotonic_time now) const noexcept;
 
     /// Limits a reported time to the present: no node can have the changes of the future.
@@ -339,24 +232,19 @@ private:
         return time_us != 0 ? std::min(time_us, objects_.wall_time()) : 0;
     }
 
-    /// Returns this node's settled time: the node has joined everything that any member had at that time.
-    [[nodiscard]] std::uint64_t settled_here() const noexcept;
-    void check() const noexcept;
-
     object_store& objects_;
     const tracked_vector& joined_;
+    shard_membership& others_;
+    const settled_time& times_;
     const ack_options& options_;
     const codec::limits& frames_;
     protocol_output& out_;
-    member_list& members_;
-    peer_table peers_;
-    neighbourhood around_;
     ack_guard guard_;
-    change_history history_;
-    batch_vector watermark_;
-    std::uint64_t watermark_revision_ = 0;
     std::map<link_id, peer_link> links_;
     std::map<crdt::replica_id, peer_link*> by_peer_;
+    /// The value for codec::ack::links.
+    std::uint64_t links_hash_ = 0;
+    std::uint64_t link_changes_ = 0;
     link_agenda agenda_;
     /// The links with peer_link::is_dependent. It has room for all links.
     std::vector<peer_link*> dependents_;
@@ -376,18 +264,9 @@ private:
     net::monotonic_time poll_due_ = net::no_deadline;
     /// Every link already has an ack scheduled at or before this time, so schedule_all() can ignore later times.
     net::monotonic_time all_due_ = net::no_deadline;
-    codec::node_phase phase_ = codec::node_phase::open;
-    bool has_opened_ = true;
     std::uint32_t empty_hops_ = 0;
-    std::size_t unknown_members_ = 0;
     net::monotonic_time next_time_request_{};
     net::monotonic_time next_hurried_request_{};
-    std::function<bool()> expects_peers_ = [] {
-        return false;
-    };
-    std::uint64_t refused_timestamps_ = 0;
-    /// Reported instead of a provisional time. It settles nothing, but shows distant nodes that this node is present.
-    std::uint64_t provisional_acks_ = 0;
 };
 
 } // namespace phoenix::replication

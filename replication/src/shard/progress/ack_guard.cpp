@@ -11,16 +11,6 @@ namespace phoenix::replication {
 
 void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
                              const batch_vector& known) {
-    check_relayed(from, has, known);
-    for (const codec::vector_entry& each : has) {
-        if (from_wire(each.origin) == self_) {
-            check_origin(from, self_, each.number);
-        }
-    }
-}
-
-void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                              const batch_vector& known) const {
     std::size_t added = 0;
     for (const codec::vector_entry& each : has) {
         const crdt::replica_id origin = from_wire(each.origin);
@@ -28,6 +18,11 @@ void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<co
         added += known.at(origin) == 0 ? 1 : 0;
     }
     check_room(from, known.size(), added);
+    for (const codec::vector_entry& each : has) {
+        if (from_wire(each.origin) == self_) {
+            check_origin(from, self_, each.number);
+        }
+    }
 }
 
 void ack_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
@@ -52,7 +47,7 @@ void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id
 void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
                              std::uint64_t number) {
     check_range(from, origin, number);
-    if (is_unmade(origin, number)) {
+    if (origin == self_ && number > joined_.at(self_)) {
         disputer_ = from.node;
         throw_error(errc::protocol_violation,
                     fmt::format("node {} reported batch {} of node {}: expected at most {}, the last batch "
@@ -61,12 +56,12 @@ void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_i
     }
 }
 
-void ack_guard::record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept {
+void ack_guard::record_rival(std::uint64_t incarnation, std::uint64_t time_us) noexcept {
     if (incarnation <= self_.incarnation || incarnation < fenced_by_) {
         return;
     }
     fenced_by_ = incarnation;
-    if (joined_us != 0 && std::exchange(rival_time_us_, joined_us) != joined_us) {
+    if (time_us != 0 && std::exchange(rival_time_us_, time_us) != time_us) {
         has_sign_of_life_ = true;
     }
 }
@@ -77,7 +72,7 @@ void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id&
         throw_error(errc::protocol_violation,
                     "node " + to_string(from) + " reported node 0: expected an id of at least 1");
     }
-    if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
+    if (others_.peers().find(replica.node) == nullptr && others_.peers().all().size() >= options_.nodes_max) {
         throw_error(errc::limit_exceeded,
                     fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)",
                                 to_string(from), replica.node, options_.nodes_max));
@@ -104,6 +99,33 @@ void ack_guard::check_incarnation(const crdt::replica_id& from, const crdt::repl
                     fmt::format("node {} reported node {}: expected an incarnation that is a time in "
                                 "microseconds since 1970, or a lower number",
                                 to_string(from), to_string(replica)));
+    }
+}
+
+void ack_guard::check_type(const crdt::replica_id& from, std::uint64_t type, std::string_view key) const {
+    if (objects_.types().find(type) == nullptr && !others_.members().may_send(from, type)) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} sent key {} with the unknown type {}: expected a type that a node "
+                                "has announced in its welcome",
+                                to_string(from), quote_key(key), type_to_string(type)));
+    }
+}
+
+void ack_guard::check_types(const crdt::replica_id& from, const codec::entries_view& entries) const {
+    for (const std::uint32_t end : entries.type_ends()) {
+        const codec::entry last = entries[end - 1];
+        check_type(from, last.type, key_text(last.key));
+    }
+}
+
+void ack_guard::receive_timestamp(const crdt::timestamp& latest) {
+    if (latest <= objects_.timestamps().last()) {
+        return;
+    }
+    if (objects_.timestamps().accepts(latest, objects_.wall_time())) {
+        objects_.timestamps().receive(latest, objects_.wall_time());
+    } else {
+        ++refused_timestamps_;
     }
 }
 

@@ -1,17 +1,21 @@
-// Validates acks about nodes and their batches before the acks are applied. A failed check closes only the link
+// Validates the identities, batches, types and timestamps that a peer reports. A failed check closes only the link
 // of the sender. An ack can also reveal that another process runs with this node's id. Not thread-safe.
 #pragma once
 
+#include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/detail/identity.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/options.hpp>
 
-#include "shard/progress/peer_table.hpp"
+#include "shard/progress/shard_membership.hpp"
 #include "shard/progress/tracked_vector.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -20,10 +24,10 @@ namespace phoenix::replication {
 /// A failed check throws std::system_error. The message names `from`, the sender of the ack.
 class ack_guard {
 public:
-    /// `self` is the local replica and `joined` its vector. All arguments must outlive the guard.
-    ack_guard(const crdt::replica_id& self, const tracked_vector& joined, const peer_table& peers,
+    /// `joined` is this node's version vector. All arguments must outlive the guard.
+    ack_guard(object_store& objects, const tracked_vector& joined, const shard_membership& others,
               const ack_options& options) noexcept
-        : self_(self), joined_(joined), peers_(peers), options_(options) {}
+        : objects_(objects), self_(objects.self()), joined_(joined), others_(others), options_(options) {}
 
     /// Limits incarnations to incarnation_max_at(time_us()) instead of number_max.
     void limit_incarnations(std::function<std::uint64_t()> time_us) { time_us_ = std::move(time_us); }
@@ -31,16 +35,6 @@ public:
     [[nodiscard]] bool is_valid_incarnation(std::uint64_t incarnation) const;
 
     void check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const;
-
-    /// True if `origin` is this process, and has not made the batch `number`.
-    [[nodiscard]] bool is_unmade(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
-        return origin == self_ && number > joined_.at(self_);
-    }
-
-    /// Like check_vector(), for the vector of a third node. Accepts unmade batches, since the sender cannot recognize
-    /// them: the caller must drop these entries.
-    void check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                       const batch_vector& known) const;
 
     /// Checks a vector, or a part of one, that will be merged into `known`.
     void check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
@@ -57,10 +51,20 @@ public:
 
     static void check_time(const crdt::replica_id& from, std::uint64_t time_us);
 
-    /// Records a row about this node. `joined_us` is the row's time.
-    void record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept;
+    /// Checks that the peer can have data of this type (member_list::may_send).
+    void check_type(const crdt::replica_id& from, std::uint64_t type, std::string_view key) const;
+    void check_types(const crdt::replica_id& from, const codec::entries_view& entries) const;
 
-    /// Returns true if a row about the process fenced_by() has brought a new time since the last call.
+    /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
+    void receive_timestamp(const crdt::timestamp& latest);
+
+    /// The number of timestamps that receive_timestamp() has ignored.
+    [[nodiscard]] std::uint64_t refused_timestamps() const noexcept { return refused_timestamps_; }
+
+    /// Records codec::ack::rival and codec::ack::rival_us.
+    void record_rival(std::uint64_t incarnation, std::uint64_t time_us) noexcept;
+
+    /// Returns true if a report of the process fenced_by() has brought a new time since the last call.
     [[nodiscard]] bool take_sign_of_life() noexcept { return std::exchange(has_sign_of_life_, false); }
 
     /// Returns the node that has claimed to have an unmade batch since the last call; 0 if none.
@@ -80,16 +84,18 @@ private:
     void check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
                      std::uint64_t number) const;
 
+    object_store& objects_;
     const crdt::replica_id& self_;
     const tracked_vector& joined_;
-    const peer_table& peers_;
+    const shard_membership& others_;
     const ack_options& options_;
     std::function<std::uint64_t()> time_us_;
     std::uint64_t fenced_by_ = 0;
-    /// The time in the last row about the process `fenced_by_`.
+    /// The time in the last report of the process `fenced_by_`.
     std::uint64_t rival_time_us_ = 0;
     bool has_sign_of_life_ = false;
     node_id disputer_ = 0;
+    std::uint64_t refused_timestamps_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -3,10 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "shard/progress/ack_writer.hpp"
-
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 namespace phoenix::replication {
@@ -17,10 +14,6 @@ namespace {
 /// its request by then.
 constexpr int intervals_kept = 12;
 
-[[nodiscard]] bool is_later(const codec::barrier& a, const codec::barrier& b) noexcept {
-    return std::tie(a.about.incarnation, a.version) > std::tie(b.about.incarnation, b.version);
-}
-
 } // namespace
 
 std::span<const codec::frame_kind> barriers::kinds() const noexcept {
@@ -30,7 +23,7 @@ std::span<const codec::frame_kind> barriers::kinds() const noexcept {
 
 void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
     ++changes_;
-    links_[link].unsent.insert(self_.node);
+    links_[link] = {};
     busy_.insert(link);
 }
 
@@ -43,21 +36,14 @@ void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
 void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
-    const node_id node = node_id(row.about.node);
-    // Rows about unknown nodes can be ignored, since a peer sends its member list and acks before any row.
-    const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
-    if (from == links_.end() || node == self_.node || !is_known) {
+    if (from == links_.end() || row.about != to_wire(acks_.links().at(link).peer)) {
         return;
     }
-    acks_.guard().check_incarnation(acks_.links().at(link).peer, from_wire(row.about));
-    // An answer repeats a request that a third node may have relayed, so an impossible one does not end the link.
+    // An answer to a request that was never made would let later requests pass at once.
     std::erase_if(row.answers, [this](const codec::vector_entry& each) {
         return each.origin == to_wire(self_) && each.number > asked_;
     });
-    codec::barrier& waiting = from->second.waiting[node];
-    if (!is_later(waiting, row)) {
-        waiting = std::move(row);
-    }
+    from->second.waiting = std::move(row);
     busy_.insert(link);
 }
 
@@ -67,8 +53,8 @@ void barriers::tick(net::monotonic_time now, protocol_output& out) {
     }
     std::erase_if(busy_, [&](link_id id) {
         link_state& link = links_.at(id);
-        send_rows(now, acks_.links().at(id), link, out);
-        return link.claimed.empty() && link.unsent.empty();
+        send_row(now, acks_.links().at(id), link, out);
+        return !link.claimed && !link.is_unsent;
     });
     if (passed_ < awaited_) {
         update_passed(now);
@@ -76,9 +62,9 @@ void barriers::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_state& link) {
-    while (!link.claimed.empty() || !link.waiting.empty()) {
-        if (link.claimed.empty()) {
-            link.claimed = std::exchange(link.waiting, {});
+    while (link.claimed || link.waiting) {
+        if (!link.claimed) {
+            link.claimed = std::exchange(link.waiting, std::nullopt);
             link.until = from.has;
         }
         // This wait gives a row its meaning. A node answers a request only after it has joined the asker's batches, and
@@ -87,47 +73,31 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
             return;
         }
         link.until = {};
-        for (auto& [node, row] : std::exchange(link.claimed, {})) {
-            accept(now, from, std::move(row));
-        }
+        accept(now, *std::exchange(link.claimed, std::nullopt));
     }
 }
 
-void barriers::accept(net::monotonic_time now, const peer_link& from, codec::barrier row) {
+void barriers::accept(net::monotonic_time now, codec::barrier row) {
     const node_id node = node_id(row.about.node);
     std::erase_if(others_, [&](const auto& each) {
         return now - each.second.arrived > intervals_kept * options_.repeat_interval;
     });
-    const auto known = others_.find(node);
-    const bool is_relayed = row.about != to_wire(from.peer);
-    // A node's own word replaces that of a relay, whatever their versions.
-    const bool replaces = known == others_.end() || is_later(row, known->second.row) ||
-                          (known->second.is_relayed && !is_relayed);
-    if (!is_current(row.about) || !replaces) {
+    if (membership_.is_replaced(from_wire(row.about))) {
         return;
     }
+    const auto known = others_.find(node);
     const bool is_same_process = known != others_.end() && known->second.row.about == row.about;
     needs_seal_ = needs_seal_ || row.asks != (is_same_process ? known->second.row.asks : 0);
-    others_.insert_or_assign(node, accepted_row{std::move(row), now, is_relayed});
-    for (auto& [id, link] : links_) {
-        const crdt::replica_id& to = acks_.links().at(id).peer;
-        const known_peer* const peer = acks_.peers().find(to);
-        if (id != from.id && to.node != node && peer != nullptr && !peer->is_neighbour(node)) {
-            link.unsent.insert(node);
-            busy_.insert(id);
-        }
-    }
+    others_.insert_or_assign(node, accepted_row{std::move(row), now});
     ++changes_;
     request_tick();
 }
 
-void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_state& link,
-                         protocol_output& out) {
+void barriers::send_row(net::monotonic_time now, const peer_link& to, link_state& link,
+                        protocol_output& out) {
     // The row of a former incarnation would be taken for an answer of this one.
-    if (own_.about != to_wire(self_)) {
-        link.unsent.erase(self_.node);
-    }
-    if (link.unsent.empty()) {
+    link.is_unsent = link.is_unsent && own_.about == to_wire(self_);
+    if (!link.is_unsent) {
         return;
     }
     if (!acks_.has_acked_all(to)) {
@@ -137,20 +107,8 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
         request_tick();
         return;
     }
-    for (const node_id node : std::exchange(link.unsent, {})) {
-        if (node == self_.node) {
-            out.send(to.id, codec::encode(own_, frames_));
-        } else if (const auto known = others_.find(node); known != others_.end()) {
-            out.send(to.id, codec::encode(known->second.row, frames_));
-        }
-    }
-}
-
-bool barriers::is_current(const codec::identity& replica) const noexcept {
-    const auto member = acks_.members().rows().find(node_id(replica.node));
-    const known_peer* const peer = acks_.peers().find(node_id(replica.node));
-    return (member == acks_.members().rows().end() || member->second.incarnation <= replica.incarnation) &&
-           (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
+    link.is_unsent = false;
+    out.send(to.id, codec::encode(own_, frames_));
 }
 
 const codec::barrier* barriers::find_row(node_id node) const noexcept {
@@ -160,7 +118,10 @@ const codec::barrier* barriers::find_row(node_id node) const noexcept {
                                                              : nullptr;
     // A node that has restarted may have lost the batches that it had when it answered. A node with a later list may
     // have sent data to a newcomer that this node does not wait for.
-    return row != nullptr && is_current(row->about) && row->list == acks_.members().number() ? row : nullptr;
+    return row != nullptr && !membership_.is_replaced(from_wire(row->about)) &&
+                   row->list == membership_.members().number()
+               ? row
+               : nullptr;
 }
 
 const codec::barrier* barriers::find_row_if(const std::function<bool(const codec::barrier&)>& matches) const {
@@ -182,10 +143,10 @@ std::uint64_t barriers::answer_of(node_id node) const noexcept {
 }
 
 std::vector<node_id> barriers::participants() const {
-    std::vector<node_id> all = acks_.other_members();
+    std::vector<node_id> all = membership_.other_members();
     // A linked node can send its data here, whether it is listed or not.
     for (const auto& [id, link] : acks_.links()) {
-        if (!acks_.members().is_listed(link.peer.node)) {
+        if (!membership_.members().is_listed(link.peer.node)) {
             all.push_back(link.peer.node);
         }
     }
@@ -199,7 +160,7 @@ bool barriers::is_first_member() const {
 }
 
 void barriers::update_passed(net::monotonic_time now) {
-    if (const std::uint64_t changes = changes_ + acks_.members().changes().count();
+    if (const std::uint64_t changes = changes_ + membership_.members().changes().count();
         changes != changes_seen_) {
         changes_seen_ = changes;
         // This node's row counts like an answer, so that even a lone node waits for its batches and its disk.
@@ -249,7 +210,7 @@ node_id barriers::find_blocker(std::uint64_t request) const {
 }
 
 std::uint64_t barriers::view() const {
-    const member_list& members = acks_.members();
+    const member_list& members = membership_.members();
     const auto is_latest = [&](const crdt::replica_id& process) {
         const auto row = members.rows().find(process.node);
         return row != members.rows().end() && row->second.incarnation == process.incarnation;
@@ -268,8 +229,8 @@ std::uint64_t barriers::view() const {
 
 codec::barrier barriers::seal() {
     needs_seal_ = false;
-    sealed_list_ = acks_.members().number();
-    codec::barrier row{.about = to_wire(self_), .version = ++versions_, .asks = asked_, .list = sealed_list_};
+    sealed_list_ = membership_.members().number();
+    codec::barrier row{.about = to_wire(self_), .asks = asked_, .list = sealed_list_};
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});
@@ -279,12 +240,11 @@ codec::barrier barriers::seal() {
 }
 
 void barriers::publish(codec::barrier row) {
-    PHOENIX_ASSERT(row.about == to_wire(self_) && row.version > own_.version,
-                   "a node publishes the rows of its present incarnation, in order", row.version,
-                   own_.version);
+    PHOENIX_ASSERT(row.about == to_wire(self_) && row.asks >= own_.asks,
+                   "a node publishes the rows of its present incarnation, in order", row.asks, own_.asks);
     own_ = std::move(row);
     for (auto& [id, link] : links_) {
-        link.unsent.insert(self_.node);
+        link.is_unsent = true;
         busy_.insert(id);
     }
     ++changes_;

@@ -15,9 +15,10 @@
 // counts only if it was given under the list that this node uses: a node with a later list may have sent data to a
 // newcomer that this node does not know.
 //
-// Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
-// accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
-// retransmitted. Instead, a waiting node repeats its request at intervals. Not thread-safe.
+// Each node sends its linked peers a row: a message with its latest request and its answers to the requests of other
+// nodes. So no request passes while a member has no link to this node. A node accepts a row only after joining all batches
+// that the peer had. Rows are not retransmitted. Instead, a waiting node repeats its request at intervals.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -32,6 +33,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <utility>
@@ -45,7 +47,8 @@ public:
     /// the end of each tick. Add the protocol to a node after the replicator.
     barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
              const ack_options& options, change_signal& ticked) noexcept
-        : self_(self), acks_(acks), frames_(frames), options_(options), ticked_(ticked) {}
+        : self_(self), acks_(acks), membership_(acks.others()), frames_(frames), options_(options),
+          ticked_(ticked) {}
 
     [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
@@ -106,7 +109,7 @@ public:
 
     /// True if there are requests or answers that seal() has not yet returned under the present member list.
     [[nodiscard]] bool needs_seal() const noexcept {
-        return needs_seal_ || sealed_list_ != acks_.members().number();
+        return needs_seal_ || sealed_list_ != membership_.members().number();
     }
 
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
@@ -116,34 +119,29 @@ public:
     void publish(codec::barrier row);
 
 private:
-    using rows = std::map<std::uint64_t, codec::barrier>;
-
     struct accepted_row {
         codec::barrier row;
         net::monotonic_time arrived;
-        bool is_relayed = false;
     };
 
     struct link_state {
-        /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows are queued
-        /// in `waiting`. If each new row raised the vector `until` instead, no row would ever be accepted under
-        /// constant load.
-        rows claimed = {};
+        /// The row `claimed` is accepted once this node has joined the batches in `until`. The latest row after it is
+        /// `waiting`. If each new row raised the vector `until` instead, no row would ever be accepted under constant load.
+        std::optional<codec::barrier> claimed = {};
         batch_vector until = {};
-        rows waiting = {};
-        /// The nodes whose rows still have to be sent to the peer.
-        std::set<node_id> unsent = {};
+        std::optional<codec::barrier> waiting = {};
+        /// True if the peer has yet to get this node's row.
+        bool is_unsent = true;
     };
 
     void accept_rows(net::monotonic_time now, const peer_link& from, link_state& link);
-    void accept(net::monotonic_time now, const peer_link& from, codec::barrier row);
-    void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
-    /// True unless a later incarnation of the node is known.
-    [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
+    void accept(net::monotonic_time now, codec::barrier row);
+    void send_row(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
     void update_passed(net::monotonic_time now);
 
     const crdt::replica_id& self_;
     ack_exchange& acks_;
+    const shard_membership& membership_;
     const codec::limits& frames_;
     const ack_options& options_;
     change_signal& ticked_;
@@ -155,7 +153,6 @@ private:
     std::uint64_t passed_ = 0;
     std::uint64_t asked_ = 0;
     std::uint64_t awaited_ = 0;
-    std::uint64_t versions_ = 0;
     bool needs_seal_ = false;
     /// The number of the member list at the last seal().
     std::uint64_t sealed_list_ = 0;

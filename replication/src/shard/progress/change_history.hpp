@@ -10,9 +10,11 @@
 #pragma once
 
 #include "base/batch_vector.hpp"
+#include "shard/progress/peer_table.hpp"
 
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -34,6 +36,26 @@ public:
     /// The number of the last change that was recorded; 0 before the first.
     [[nodiscard]] std::uint64_t last() const noexcept { return marks_.empty() ? 0 : marks_.back().changes; }
 
+    /// Like find(), for a repair with `peer`, which is null if it is unknown. A peer that lacks the watermark would not
+    /// learn of its removals from copies of objects, so the result is then 0.
+    [[nodiscard]] std::uint64_t last_change_at(const known_peer* peer) const noexcept {
+        return peer != nullptr && has_watermark(peer) ? find(peer->has) : 0;
+    }
+
+    /// Sets the batches of this node's watermarks (shard/delta/watermarks.hpp).
+    void set_watermark(batch_vector batches) noexcept {
+        watermark_revision_ += batches != watermark_ ? 1U : 0U;
+        watermark_ = std::move(batches);
+    }
+
+    /// Increases whenever these batches change.
+    [[nodiscard]] std::uint64_t watermark_revision() const noexcept { return watermark_revision_; }
+
+    /// True if `peer`, which may be null, is known to have these batches.
+    [[nodiscard]] bool has_watermark(const known_peer* peer) const noexcept {
+        return watermark_.empty() || (peer != nullptr && watermark_.leq(peer->has));
+    }
+
 private:
     struct mark {
         std::uint64_t changes;
@@ -47,6 +69,8 @@ private:
     std::vector<mark> marks_;
     /// The union of all marks.
     batch_vector all_;
+    batch_vector watermark_;
+    std::uint64_t watermark_revision_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -2,8 +2,6 @@
 
 #include <phoenix/config.hpp>
 
-#include "shard/progress/progress_queries.hpp"
-
 #include <algorithm>
 
 namespace phoenix::replication {
@@ -18,20 +16,20 @@ void handover::link_down(const peer_link& link) {
 }
 
 bool handover::can_take_over(const ack_exchange& acks, const peer_link& link) {
-    return link.phase != codec::node_phase::stopping && acks.peers().find(link.peer) != nullptr;
+    return link.phase != codec::node_phase::stopping && !acks.others().is_replaced(link.peer);
 }
 
 bool handover::is_delivered() const {
     return std::ranges::any_of(acks_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
-        return link.has_acked && can_take_over(acks_, link) && acks_.is_complete(link) &&
+        return link.has_acked && can_take_over(acks_, link) && acks_.others().is_complete(link.peer.node) &&
                wanted_.leq(link.has);
     });
 }
 
 void handover::add_holdings(const ack_exchange& acks, const peer_link& link, const batch_vector& wanted,
                             batch_vector& to) {
-    if (acks.is_complete(link)) {
+    if (acks.others().is_complete(link.peer.node)) {
         to.merge(link.has);
     }
     to.advance(link.peer, wanted.at(link.peer));
@@ -58,7 +56,7 @@ std::uint64_t handover::undelivered(const ack_exchange& acks, const batch_vector
 }
 
 bool handover::is_everybody_stopping(const named_peers& named) const {
-    const member_list& members = acks_.members();
+    const member_list& members = acks_.others().members();
     const auto is_going = [&](node_id node) {
         bool is_linked = false;
         for (const auto& [id, link] : acks_.links()) {
@@ -71,7 +69,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
     };
     // A Raft-managed list shows whether an address that has never answered can belong to a further member.
     const bool are_members_going =
-        members.number() != 0 && std::ranges::all_of(acks_.other_members(), is_going);
+        members.number() != 0 && std::ranges::all_of(acks_.others().other_members(), is_going);
     return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
                return each.node != 0 ? is_going(each.node) : are_members_going;
            });

@@ -8,14 +8,12 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/progress/probe_log.hpp"
-#include "shard/progress/relay.hpp"
 #include "shard/progress/vector_ack.hpp"
 
 #include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -29,9 +27,7 @@ inline void insert_sorted(std::vector<crdt::replica_id>& origins, const crdt::re
 }
 
 struct peer_link {
-    peer_link(link_id link, const crdt::replica_id& process, const peer_table& peers,
-              const neighbourhood& around)
-        : id(link), peer(process), others(process, peers, around) {}
+    peer_link(link_id link, const crdt::replica_id& process) : id(link), peer(process) {}
 
     link_id id;
     crdt::replica_id peer;
@@ -57,14 +53,15 @@ struct peer_link {
     bool has_loaded = false;
     /// See codec::ack::empty_hops.
     std::uint32_t empty_hops = 0;
-    /// True if the peer knows of nodes that it has not reported yet.
+    /// False if the last ack has completed the peer's vector.
     bool has_more = true;
+    /// The last codec::ack::links; 0 before the first.
+    std::uint64_t links_hash = 0;
 
-    /// The (replica, time) pairs of an ack. Once this node has joined the batches in `until`, it has everything that
-    /// each of these replicas had at the given time.
+    /// Once this node has joined the batches in `until`, it has everything that the peer had at the time `joined_us`.
     struct joined_claim {
         batch_vector until;
-        std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
+        std::uint64_t joined_us = 0;
     };
 
     std::optional<joined_claim> claim;
@@ -72,14 +69,11 @@ struct peer_link {
     // --- Reports to the peer.
 
     /// True if the peer gets prompt reports of all batches. If the two nodes have different peers, one of them may need
-    /// the other as a source or a relay. If one of them is not open, it waits for the other's vector.
+    /// the other as a source. If one of them is not open, it waits for the other's vector.
     bool is_dependent = false;
     vector_ack own;
     /// The last batch of this process that was sent to the peer, or whose ack is scheduled.
     std::uint64_t last_own_told = 0;
-    relay others;
-    /// True once the peer was told of every node that was known when its link came up.
-    bool has_relayed_all = false;
     /// The origins of the batches that the peer has sent since the last ack to it, ascending.
     std::vector<crdt::replica_id> delivered;
     /// When these batches must be acknowledged.
@@ -90,11 +84,13 @@ struct peer_link {
     net::monotonic_time page_due{};
     /// True if the next page must be sent even if the link is idle.
     bool owes_page = true;
-    /// True if the next ack must have the times of all members (ack_exchange::hurry_times).
-    bool owes_times = false;
+    /// True if the next ack must have the time, and if it must have codec::ack::wants_times.
+    bool owes_time = false;
+    bool wants_times = false;
     /// The number of times that `page_due` has passed.
     std::int64_t pages = 0;
-    std::uint64_t neighbours_revision = 0;
+    std::uint64_t reported_links_hash = 0;
+    std::uint64_t reported_rival = 0;
     std::optional<codec::node_phase> reported_phase;
     std::uint32_t reported_empty_hops = 0;
 
@@ -102,7 +98,7 @@ struct peer_link {
     /// The number of the last probe that ack_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
 
-    /// True if the peer has answered that probe, and has reported all nodes that it knows.
+    /// True if the peer has answered that probe, and has reported its whole vector.
     [[nodiscard]] bool has_answered() const noexcept {
         return has_acked && !has_more && probes.is_answered(last_of_all);
     }

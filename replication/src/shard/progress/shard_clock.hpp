@@ -12,8 +12,8 @@ public:
     shard_clock(object_store& objects, ack_exchange& acks, clock_exchange& clocks)
         : objects_(objects), acks_(acks), clocks_(clocks) {
         objects_.deadlines().set_trust(time_trust::provisional);
-        if (acks.members().is_cluster()) {
-            clocks.connect(acks);
+        if (acks.others().members().is_cluster()) {
+            clocks.connect(acks.others());
         }
         clocks.add_listener(*this);
     }

@@ -48,7 +48,7 @@ std::string start_evidence::describe_sources() const {
         const bool is_empty_now = std::ranges::any_of(acks_.links(), [node = source.node](const auto& each) {
             return each.second.peer.node == node && each.second.has_acked && !each.second.has_loaded;
         });
-        if (!is_empty_now && acks_.members().is_listed(source.node) &&
+        if (!is_empty_now && acks_.others().members().is_listed(source.node) &&
             (nodes.empty() || nodes.back() != source.node)) {
             nodes.push_back(source.node);
         }
@@ -59,10 +59,10 @@ std::string start_evidence::describe_sources() const {
 std::uint32_t start_evidence::distance_max() const {
     // A peer sends its new rows before an ack, so the list has all nodes that the reported hops cover, and their peers.
     // At worst, those without a link to this node form a chain.
-    const member_list& members = acks_.members();
+    const member_list& members = acks_.others().members();
     const auto is_distant = [&](const auto& each) {
         return each.first != members.self() && each.second.listing % 2 == 0 &&
-               !acks_.neighbours().is_linked(each.first);
+               !acks_.others().is_linked(each.first);
     };
     return 1 + static_cast<std::uint32_t>(std::ranges::count_if(members.rows(), is_distant));
 }

@@ -13,7 +13,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
-#include <utility>
 
 namespace phoenix::replication {
 
@@ -38,11 +37,6 @@ public:
         entries_.advance(replica, number);
         changes_.note(replica);
         return true;
-    }
-
-    void assign(batch_vector entries) {
-        entries_ = std::move(entries);
-        changes_.discard();
     }
 
     /// Increases with every change. A new reader calls `visit_changes(0, visit)`, which visits all entries.

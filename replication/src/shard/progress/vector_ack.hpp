@@ -4,9 +4,11 @@
 #pragma once
 
 #include <phoenix/codec/detail/identity.hpp>
+#include <phoenix/codec/limits.hpp>
 
 #include "shard/progress/tracked_vector.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -16,6 +18,11 @@ namespace phoenix::replication {
 
 /// Number of vector entries after which a page of an ack ends.
 inline constexpr std::size_t page_entries = 1024;
+
+/// Returns how many vector entries or identities are guaranteed to fit into one frame.
+[[nodiscard]] constexpr std::size_t entries_per_frame(const codec::limits& limits) noexcept {
+    return std::min<std::size_t>({limits.vector_entries_max, limits.peers_max, limits.frame_bytes_max / 48});
+}
 
 class vector_ack {
 public:

@@ -19,21 +19,12 @@ void retired_origins::admit(net::monotonic_time now, const peer_link& from, cons
     }
 }
 
-void retired_origins::admit(net::monotonic_time now, const peer_link& from, codec::ack& message) {
-    for (codec::peer_ack& row : message.peers) {
-        std::erase_if(row.has, [&](const codec::vector_entry& each) {
-            if (!batch_vector::is_summary(each.number)) [[likely]] {
-                return false;
-            }
-            const batch_vector::entry summary{from_wire(each.origin), each.number};
-            context_.acks.guard().check_incarnation(from.peer, summary.replica);
-            if (from_wire(row.about) != from.peer && !is_known(summary) &&
-                (retires_self(summary) || contradicts(summary))) {
-                return true;
-            }
-            admit_summary(now, from, summary);
-            return false;
-        });
+void retired_origins::admit(net::monotonic_time now, const peer_link& from, const codec::ack& message) {
+    for (const codec::vector_entry& each : message.has) {
+        if (batch_vector::is_summary(each.number)) [[unlikely]] {
+            context_.acks.guard().check_incarnation(from.peer, from_wire(each.origin));
+            admit_summary(now, from, {from_wire(each.origin), each.number});
+        }
     }
 }
 

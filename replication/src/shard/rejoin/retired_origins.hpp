@@ -30,8 +30,8 @@ public:
     /// Adopts the summaries that match this node's entries. Throws errc::stale if one contradicts them.
     void admit(net::monotonic_time now, const peer_link& from, const batch_vector& has);
 
-    /// The same for an ack. A relayed summary is erased instead of refused, since the peer may be unable to verify it.
-    void admit(net::monotonic_time now, const peer_link& from, codec::ack& message);
+    /// The same for an ack.
+    void admit(net::monotonic_time now, const peer_link& from, const codec::ack& message);
 
     /// Verifies the vectors of all linked peers again if this node has gained origins.
     void serve(net::monotonic_time now);

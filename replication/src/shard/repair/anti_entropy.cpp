@@ -64,14 +64,16 @@ constexpr std::uint32_t answer_bytes = 128UL * 1024;
 
 } // namespace
 
-anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, rpc_service& calls,
-                           const repair_options& options, const codec::limits& frames,
-                           std::span<const std::byte> key, std::size_t admin_bytes_max)
+anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others,
+                           const change_history& history, rpc_service& calls, const repair_options& options,
+                           const codec::limits& frames, std::span<const std::byte> key,
+                           std::size_t admin_bytes_max)
     : objects_(objects), others_(others), options_(options), frames_(frames), key_(key.begin(), key.end()),
       full_index_(std::make_shared<shared_index>(owner, objects, key, options.method)),
       context_{owner,
                objects,
-               others,
+               others.others(),
+               history,
                calls,
                limits_of_answers(frames),
                [this] {
@@ -351,8 +353,8 @@ void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& pla
 }
 
 std::uint64_t anti_entropy::revision() const noexcept {
-    return objects_.changes() + others_.members().cluster().changes().count() +
-           others_.members().formats().changes();
+    return objects_.changes() + context_.others.members().cluster().changes().count() +
+           context_.others.members().formats().changes();
 }
 
 bool anti_entropy::is_idle() const noexcept {

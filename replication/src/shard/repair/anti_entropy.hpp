@@ -62,9 +62,9 @@ public:
     /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
     /// `key`. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
     /// errc::invalid_options.
-    anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, rpc_service& calls,
-                 const repair_options& options, const codec::limits& frames, std::span<const std::byte> key,
-                 std::size_t admin_bytes_max = 0);
+    anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, const change_history& history,
+                 rpc_service& calls, const repair_options& options, const codec::limits& frames,
+                 std::span<const std::byte> key, std::size_t admin_bytes_max = 0);
 
     /// Runs the rounds, the checks of memory, and the tasks of all links, until it is cancelled.
     [[nodiscard]] net::task<> run() override;

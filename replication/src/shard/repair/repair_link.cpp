@@ -25,12 +25,14 @@ std::uint64_t repair_link::last_settled() const noexcept {
     if (!is_member_) {
         return std::numeric_limits<std::uint64_t>::max();
     }
-    return context_.others.last_change_at(peer_);
+    return context_.history.last_change_at(context_.others.peers().find(peer_));
 }
 
 std::optional<std::uint64_t> repair_link::shared_watermark() const noexcept {
-    const ack_exchange& others = context_.others;
-    return others.has_watermark(peer_) ? std::optional(others.watermark_revision()) : std::nullopt;
+    const change_history& history = context_.history;
+    return history.has_watermark(context_.others.peers().find(peer_))
+               ? std::optional(history.watermark_revision())
+               : std::nullopt;
 }
 
 net::task<> repair_link::supervise(net::task<> work) {

@@ -14,7 +14,8 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/change_signal.hpp"
-#include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/change_history.hpp"
+#include "shard/progress/shard_membership.hpp"
 #include "shard/repair/repair_host.hpp"
 #include "shard/repair/state_index.hpp"
 #include "transport/rpc_service.hpp"
@@ -48,7 +49,8 @@ struct shared_index {
 struct repair_context {
     net::loop& loop;
     object_store& objects;
-    const ack_exchange& others;
+    const shard_membership& others;
+    const change_history& history;
     rpc_service& calls;
     /// The limits for requests and replies.
     const codec::limits bounds;

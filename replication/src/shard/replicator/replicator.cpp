@@ -37,8 +37,9 @@ constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 replicator::replicator(object_store& objects, member_list& members, const delta_options& options)
     : objects_(objects), options_(options),
       joined_(options.buffer_bytes_max, options.buffer_batches_max, evicted_samples_for(options)),
-      acks_(objects, joined_.vector, options_.acks, options_.frames, out_, members),
-      context_{objects_, options_, joined_, acks_, members, out_, counters_} {
+      others_(objects, joined_.vector, members),
+      acks_(objects, joined_.vector, others_, times_, options_.acks, options_.frames, out_),
+      context_{objects_, options_, joined_, acks_, history_, members, out_, counters_} {
     options_.validate();
     objects_.limit_values(options_.frames.object_bytes_max);
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
@@ -142,7 +143,8 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
         return link.sender.subscribe(codec::decode<codec::batch_subscription>(frame.payload(), frames));
     case frame_kind::ack_request:
         static_cast<void>(codec::decode<codec::ack_request>(frame.payload(), frames));
-        return receive_ack_request(now, link);
+        link.peer.receipt_due = now;
+        return;
     case frame_kind::transfer_request:
         return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
     case frame_kind::transfer_ack:
@@ -164,44 +166,24 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     }
 }
 
-void replicator::receive_ack(net::monotonic_time now, link_state& link, codec::ack message) {
+void replicator::receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message) {
     rejoin_.retired().admit(now, link.peer, message);
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
     link.sender.apply_peer_vector(now, link.peer.reported);
     sources_.ack_received(now, link.peer);
-    if (acks_.pace().takes_turns()) {
-        // An origin that reaches the peer through this node must not wait for its turn.
-        for (const auto& [origin, number] : link.peer.reported) {
-            const auto found = context_.subscribers.find(origin);
-            if (found != context_.subscribers.end() && found->second.contains(link.peer.id)) {
-                acks_.schedule(net::later(now, options_.acks.interval), origin);
-            }
-        }
-    }
     link.peer.reported = {};
 }
 
-template <class Visit>
-void replicator::for_each_subscriber(const crdt::replica_id& origin, Visit visit) {
+void replicator::offer_to_subscribers(const crdt::replica_id& origin) {
     if (const auto found = context_.subscribers.find(origin); found != context_.subscribers.end()) {
         for (const link_id id : found->second) {
             link_state& link = links_.at(id);
             acks_.agenda().wake(link.peer);
-            visit(link.sender);
+            link.sender.offer(origin);
         }
     }
-}
-
-void replicator::receive_ack_request(net::monotonic_time now, link_state& from) {
-    from.peer.receipt_due = now;
-    // The peer may also be waiting for acks from nodes that it reaches only through this node.
-    const auto pass_on = [this](const crdt::replica_id& origin) {
-        for_each_subscriber(origin, [](batch_sender& sender) { sender.request_ack(); });
-    };
-    pass_on(from.peer.peer);
-    std::ranges::for_each(from.peer.delivered, pass_on);
 }
 
 // --- Ticks.
@@ -266,7 +248,7 @@ void replicator::wake_links(net::monotonic_time now) {
     }
     joined_.vector.visit_changes(offered_, [this](const crdt::replica_id& origin, std::uint64_t) {
         if (origin != self()) {
-            return for_each_subscriber(origin, [&](batch_sender& sender) { sender.offer(origin); });
+            return offer_to_subscribers(origin);
         }
         for (auto& [id, link] : links_) {
             acks_.agenda().wake(link.peer);
@@ -306,13 +288,13 @@ void replicator::note_changes(net::monotonic_time now) {
     // A transfer leaves out the changes up to an entry of the history if the peer has the entry's batches. So these
     // batches must contain every change in the store.
     const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && rejoin_.uncovered().is_empty();
-    if (!is_in_batches || objects_.changes() == acks_.history().last()) {
+    if (!is_in_batches || objects_.changes() == history_.last()) {
         return;
     }
     if (now < next_note_) {
         return wake_at(next_note_);
     }
-    acks_.history().add(objects_.changes(), joined());
+    history_.add(objects_.changes(), joined());
     next_note_ = net::later(now, between_notes);
 }
 
@@ -490,7 +472,7 @@ void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarn
 
 delta_counters replicator::counters() const noexcept {
     delta_counters all = counters_;
-    all.stamps_refused = acks_.refused_timestamps();
+    all.stamps_refused = acks_.guard().refused_timestamps();
     return all;
 }
 
@@ -574,9 +556,9 @@ void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
     // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
     // promise would be false while some changes have arrived without their batches.
     if (rejoin_.uncovered().is_empty() && changes > 0) {
-        acks_.history().add(changes, has);
+        history_.add(changes, has);
         if (objects_.changes() > changes) {
-            acks_.history().add(objects_.changes(), joined());
+            history_.add(objects_.changes(), joined());
         }
     }
 }

@@ -108,7 +108,7 @@ public:
 
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return options().bulk_window(); }
 
-    /// One page of relayed acks, at 24 bytes for each entry.
+    /// One page of an ack, at 24 bytes for each entry.
     [[nodiscard]] std::uint64_t control_window() const noexcept override { return 24 * page_entries; }
 
     // --- The part of a tick that cannot wait after a change or a batch.
@@ -237,6 +237,16 @@ public:
 
     [[nodiscard]] const member_list& members() const noexcept { return context_.members; }
 
+    [[nodiscard]] shard_membership& others() noexcept { return others_; }
+
+    [[nodiscard]] const shard_membership& others() const noexcept { return others_; }
+
+    [[nodiscard]] settled_time& times() noexcept { return times_; }
+
+    [[nodiscard]] const settled_time& times() const noexcept { return times_; }
+
+    [[nodiscard]] const change_history& history() const noexcept { return history_; }
+
     [[nodiscard]] ack_exchange& acks() noexcept { return acks_; }
 
     [[nodiscard]] const ack_exchange& acks() const noexcept { return acks_; }
@@ -294,11 +304,9 @@ private:
     [[nodiscard]] bool is_sending_transfer() const noexcept;
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
     [[nodiscard]] in_flight own_in_flight() const;
-    template <class Visit>
-    void for_each_subscriber(const crdt::replica_id& origin, Visit visit);
+    void offer_to_subscribers(const crdt::replica_id& origin);
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_ack(net::monotonic_time now, link_state& link, codec::ack message);
-    void receive_ack_request(net::monotonic_time now, link_state& from);
+    void receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message);
     void check() const noexcept;
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
@@ -308,6 +316,9 @@ private:
     joined_batches joined_;
     protocol_output out_;
     delta_counters counters_;
+    shard_membership others_;
+    settled_time times_{objects_, others_};
+    change_history history_;
     ack_exchange acks_;
     delta_context context_;
     batch_builder own_{context_};

@@ -42,7 +42,7 @@ net::monotonic_time backlog_watch::serve(net::monotonic_time now) {
         }
         threshold_ = 2 * backlog.bytes;
         retry_due_ = net::later(now, between_measurements);
-        measured_ = measurement{context_.acks.history().find(to_.has), missing_bytes() / 2};
+        measured_ = measurement{context_.history.find(to_.has), missing_bytes() / 2};
     }
     measure_some(now);
     return now;

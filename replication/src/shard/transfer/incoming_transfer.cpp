@@ -129,7 +129,8 @@ std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from)
         return errc::not_ready;
     }
     // The vector of an incomplete peer would make this node skip batches whose changes it has not received.
-    return context_.acks.is_complete(from) ? std::nullopt : std::optional(errc::incomplete);
+    return context_.acks.others().is_complete(from.peer.node) ? std::nullopt
+                                                              : std::optional(errc::incomplete);
 }
 
 void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& from,
@@ -158,7 +159,7 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
             continue;
         }
         const peer_link& from = context_.acks.links().at(link);
-        if (!context_.acks.is_complete(from)) {
+        if (!context_.acks.others().is_complete(from.peer.node)) {
             incomplete = &from;
         } else if (complete == nullptr || (complete->id <= last_source_ && link > last_source_)) {
             complete = &from;
@@ -252,7 +253,8 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
                     "objects with it, found another beginning");
     }
     skipped_ = message.skipped;
-    if (!context_.acks.is_complete(from) || std::ranges::any_of(skipped_, [this](std::uint64_t type) {
+    if (!context_.acks.others().is_complete(from.peer.node) ||
+        std::ranges::any_of(skipped_, [this](std::uint64_t type) {
             return context_.objects.types().find(type) != nullptr;
         })) {
         finish_sync(now, from, errc::incomplete);
@@ -263,7 +265,7 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
             context_.kept_together.advance(origin, std::min(number, from.has.at(origin)));
         }
     }
-    context_.acks.receive_timestamp(target->latest());
+    context_.acks.guard().receive_timestamp(target->latest());
     // The peer's present vector would not do: its acks overtake the objects that it has read earlier.
     context_.marks.begin_transfer(from.peer, mark, !context_.marks.own().batches.leq(reported_));
     target->apply(context_.marks);
@@ -289,7 +291,7 @@ void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link
                                         const codec::received_frame& frame) {
     const auto message = codec::transfer_objects_view::read(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer())) {
-        context_.acks.check_types(from, message.entries());
+        context_.acks.guard().check_types(from.peer, message.entries());
         target->bytes += codec::frame_bytes(frame.payload().size());
         take(now, from, frame,
              [&](auto& changed) { return target->take(message, context_.objects, changed); });
@@ -302,7 +304,7 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     const auto message = codec::decode<codec::transfer_part>(frame.payload(), frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
-        context_.acks.check_type(from, message.part.type, key_text(message.part.key));
+        context_.acks.guard().check_type(from.peer, message.part.type, key_text(message.part.key));
         take(now, from, frame, [&](auto& changed) {
             return target->take(message, context_.objects, changed, &context_.buffers);
         });
@@ -330,7 +332,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         return;
     }
     for (const std::uint64_t type : message.left_out) {
-        context_.acks.check_type(from, type, {});
+        context_.acks.guard().check_type(from.peer, type, {});
     }
     if (sync_) {
         if (const auto obstacle = message.left_out.empty() ? find_sync_obstacle(from) : errc::incomplete) {

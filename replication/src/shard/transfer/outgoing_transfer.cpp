@@ -166,8 +166,7 @@ void outgoing_transfer::select_objects(const codec::transfer_request& message) {
     } else {
         const bool is_known =
             from_wire(message.since_of) == objects.self() && message.since <= objects.changes();
-        since_ =
-            std::max({is_known ? message.since : 0, before.since, context_.acks.history().find(to_.has)});
+        since_ = std::max({is_known ? message.since : 0, before.since, context_.history.find(to_.has)});
     }
     if (!is_complete_) {
         before.reached.omitted.clear();

@@ -160,9 +160,7 @@ BOOST_AUTO_TEST_CASE(busy_peers_that_report_batches_which_they_lack_do_not_keep_
     }
     bench.settle();
     for (const std::size_t faulty : {1U, 2U}) {
-        const codec::peer_ack row{.about = to_wire(bench.replica(faulty)),
-                                  .has = {{to_wire(bench.replica(4)), 1000}}};
-        bench.receive(faulty, 0, codec::encode(codec::ack{{row}}));
+        bench.receive(faulty, 0, codec::encode(codec::ack{.has = {{to_wire(bench.replica(4)), 1000}}}));
     }
     add(bench, 4, "basket", "tea");
     for (int step = 0; step < 300 && !bench.set(0, "basket").contains("tea"); ++step) {
@@ -189,51 +187,6 @@ BOOST_AUTO_TEST_CASE(a_lost_report_is_repeated) {
     bench.pass(options.acks.repeat_interval);
     BOOST_TEST(bench.holders(0, number) == 1U);
     BOOST_TEST(bench.failures().empty());
-}
-
-BOOST_AUTO_TEST_CASE(a_false_summary_that_was_only_relayed_is_dropped) {
-    lab bench(2);
-    bench.connect(0, 1);
-    fill(bench, 1, 1);
-    bench.settle();
-    for (const std::size_t victim : {0U, 1U}) {
-        const codec::vector_entry summary{to_wire(bench.replica(victim)), batch_vector::summary_min};
-        bench.receive(1, 0, codec::encode(codec::ack{{{.about = {9, 9}, .has = {summary}}}}));
-        const known_peer* const liar = bench.machine(0).acks().peers().find(9);
-        BOOST_TEST((liar != nullptr && liar->has.entries().empty()));
-    }
-    BOOST_TEST(!bench.machine(0).rejoin().retired().has_refused());
-}
-
-BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
-    delta_options options;
-    options.acks.repeat_interval = 1h;
-    lab bench(3, options);
-    bench.connect(0, 1);
-    bench.connect(0, 2);
-    bench.settle();
-    // Node 1 reports that it has one batch from each of 500 processes, and later a second batch from one of them.
-    codec::peer_ack row{.about = {2, 2}};
-    for (std::uint64_t i = 0; i < 500; ++i) {
-        row.has.push_back({{10 + i, 1}, 1});
-    }
-    const auto relayed = [&] {
-        std::size_t entries = 0;
-        for (const codec::frame& each : bench.sent(0, 2, frame_kind::ack)) {
-            for (const codec::peer_ack& about : codec::decode<codec::ack>(each.payload(), {}).peers) {
-                entries += about.about.node == 2 ? about.has.size() : 0;
-            }
-        }
-        return entries;
-    };
-    bench.receive(1, 0, codec::encode(codec::ack{{row}}));
-    bench.settle();
-    BOOST_TEST(relayed() == 500U);
-    bench.receive(1, 0, codec::encode(codec::ack{{{.about = {2, 2}, .has = {{{77, 1}, 2}}}}}));
-    bench.settle();
-    BOOST_TEST(relayed() == 501U);
-    BOOST_TEST(bench.machine(2).acks().peers().find(2)->has.at({77, 1}) == 2U);
-    BOOST_TEST(bench.machine(2).acks().peers().find(2)->has.entries().size() == 500U);
 }
 
 BOOST_AUTO_TEST_CASE(a_transfer_without_acknowledgements_ends_the_link) {
@@ -459,7 +412,7 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_transfer_is_refused_if_its_counts_are_wrong) {
     BOOST_TEST((to.end(2, 1) == errc::protocol_violation));
     BOOST_TEST((to.end(1, 2) == errc::protocol_violation));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 0U);
-    to.bench.receive(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
+    to.bench.receive(0, 1, codec::encode(codec::ack{.has = {{{9, 9}, 4}}}));
     BOOST_TEST((to.end(1, 1) == std::error_code()));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 4U);
     BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
@@ -493,12 +446,12 @@ BOOST_AUTO_TEST_CASE(numbers_and_times_out_of_range_are_refused_in_every_message
     writer.add(lab_types().at<text_set>().id(), key_bytes_of("key"), crdt::encode(text_set()));
     BOOST_TEST((bench.refusal(0, 1, writer.finish(codec::batch_head{{9, 9}, 1, endless, {}})) ==
                 errc::protocol_violation));
-    BOOST_TEST((bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .joined_us = endless}}})) ==
-                errc::protocol_violation));
-    BOOST_TEST((bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .stable_us = endless}}})) ==
-                errc::protocol_violation));
+    BOOST_TEST(
+        (bench.refusal(0, 1, codec::encode(codec::ack{.joined_us = endless})) == errc::protocol_violation));
+    BOOST_TEST(
+        (bench.refusal(0, 1, codec::encode(codec::ack{.stable_us = endless})) == errc::protocol_violation));
     // A refused report has no effect.
-    for (const auto& [node, known] : bench.machine(1).acks().peers().all()) {
+    for (const auto& [node, known] : bench.machine(1).others().peers().all()) {
         BOOST_TEST(known.stable_us < endless);
     }
     BOOST_TEST(bench.machine(1).joined().empty());
@@ -516,9 +469,9 @@ BOOST_AUTO_TEST_CASE(the_time_that_a_loading_node_reports_is_ignored) {
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
         codec::ack message;
         message.phase = phase;
-        message.peers.push_back({.about = to_wire(bench.replica(0)), .joined_us = ahead});
+        message.joined_us = ahead;
         bench.receive(0, 1, codec::encode(message));
-        const bool counts = bench.machine(1).acks().peers().find(bench.replica(0))->joined_us == present;
+        const bool counts = bench.machine(1).others().peers().find(bench.replica(0))->joined_us == present;
         BOOST_TEST(counts == (phase == codec::node_phase::open));
     }
 }
@@ -528,14 +481,13 @@ BOOST_AUTO_TEST_CASE(incarnations_above_the_maximum_are_refused_in_every_message
     const auto refused = [&](auto&& send) {
         open_transfer to;
         return send(to, latest) == std::error_code() && send(to, latest + 1) == errc::protocol_violation &&
-               to.bench.machine(1).acks().peers().all().size() <= 2;
+               to.bench.machine(1).others().peers().all().size() <= 2;
     };
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
-        return to.bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {9, incarnation}}}}));
+        return to.bench.refusal(0, 1, codec::encode(codec::ack{.rival = incarnation}));
     }));
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
-        return to.bench.refusal(
-            0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .has = {{{9, incarnation}, 1}}}}}));
+        return to.bench.refusal(0, 1, codec::encode(codec::ack{.has = {{{9, incarnation}, 1}}}));
     }));
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
         return to.bench.refusal(0, 1, codec::encode(codec::behind{{{{9, incarnation}, 1}}}));
@@ -559,11 +511,11 @@ BOOST_AUTO_TEST_CASE(the_error_for_a_report_with_too_many_origins_names_the_peer
     bench.connect(0, 1);
     bench.connect(0, 2);
     const auto told = [&](std::uint64_t first, std::uint64_t count) {
-        codec::peer_ack row{.about = {2, 2}};
+        codec::ack message;
         for (std::uint64_t i = 0; i < count; ++i) {
-            row.has.push_back({{first + i, 1}, 1});
+            message.has.push_back({{first + i, 1}, 1});
         }
-        return codec::encode(codec::ack{{row}});
+        return codec::encode(message);
     };
     BOOST_TEST((bench.refusal(1, 0, told(10, 8)) == std::error_code()));
     BOOST_TEST((bench.refusal(1, 0, told(10, 8)) == std::error_code()));
@@ -572,7 +524,7 @@ BOOST_AUTO_TEST_CASE(the_error_for_a_report_with_too_many_origins_names_the_peer
     });
     BOOST_TEST((bench.refusal(1, 0, told(20, 2)) == std::error_code()));
     BOOST_TEST((bench.refusal(1, 0, told(30, 1)) == errc::limit_exceeded));
-    BOOST_TEST(bench.machine(0).acks().peers().find(2)->has.entries().size() == 10U);
+    BOOST_TEST(bench.machine(0).others().peers().find(2)->has.size() == 10U);
 }
 
 BOOST_AUTO_TEST_CASE(batches_of_too_many_origins_are_refused) {
@@ -594,39 +546,19 @@ BOOST_AUTO_TEST_CASE(batches_of_too_many_origins_are_refused) {
     BOOST_TEST(bench.machine(0).joined().size() == 10U);
 }
 
-BOOST_AUTO_TEST_CASE(a_peer_that_reports_too_many_nodes_is_refused) {
+BOOST_AUTO_TEST_CASE(links_to_too_many_nodes_are_refused) {
     delta_options options;
     options.acks.nodes_max = 4;
-    lab bench(2, options);
-    bench.connect(0, 1);
-    const auto told = [](node_id node, std::uint64_t incarnation) {
-        return codec::encode(codec::ack{{{.about = {node, incarnation}, .has = {{{node, 1}, 1}}}}});
-    };
-    for (node_id node = 10; node < 13; ++node) {
-        BOOST_TEST((bench.refusal(1, 0, told(node, 1)) == std::error_code()));
+    lab bench(1, options);
+    replicator& machine = bench.machine(0);
+    for (node_id node = 10; node < 14; ++node) {
+        machine.link_up(bench.now(), link_id{1}, {{node, 1}});
+        machine.link_down(bench.now(), link_id{1});
     }
-    BOOST_TEST((bench.refusal(1, 0, told(13, 1)) == errc::limit_exceeded));
-    BOOST_TEST((bench.refusal(1, 0, told(12, 2)) == std::error_code()));
-    BOOST_CHECK_THROW(bench.machine(0).link_up(bench.now(), link_id{99}, {{13, 1}}), std::system_error);
-    BOOST_TEST(bench.machine(0).acks().peers().all().size() == 4U);
-    BOOST_TEST(bench.machine(0).links().size() == 1U);
-}
-
-BOOST_AUTO_TEST_CASE(reports_of_other_nodes_about_a_linked_peer_are_ignored) {
-    lab bench(3);
-    bench.connect(0, 1);
-    bench.connect(0, 2);
-    bench.settle();
-    const codec::identity self{bench.replica(0).node, bench.replica(0).incarnation};
-    const codec::identity other{bench.replica(1).node, bench.replica(1).incarnation};
-    add(bench, 0, "basket", "tea");
-    const std::uint64_t number = bench.machine(0).close_batch(bench.now());
-    BOOST_TEST((bench.refusal(2, 0, codec::encode(codec::ack{{{.about = other, .has = {{self, number}}}}})) ==
-                std::error_code()));
-    BOOST_TEST(bench.holders(0, number) == 0U);
-    bench.settle();
-    BOOST_TEST(bench.set(1, "basket").contains("tea"));
-    BOOST_TEST(bench.holders(0, number) == 2U);
+    BOOST_CHECK_THROW(machine.link_up(bench.now(), link_id{2}, {{14, 1}}), std::system_error);
+    machine.link_up(bench.now(), link_id{3}, {{12, 2}});
+    BOOST_TEST(machine.others().peers().all().size() == 4U);
+    BOOST_TEST(machine.links().size() == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(an_interrupted_transfer_continues_where_it_stopped) {
@@ -788,7 +720,7 @@ BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
     replicator machine(objects, members, options);
     const net::monotonic_time now{1s};
     machine.link_up(now, link_id{1}, {{2, 1}, 2000});
-    machine.receive(now, link_id{1}, codec::encode(codec::ack{{{.about = {2, 1}}}}));
+    machine.receive(now, link_id{1}, codec::encode(codec::ack{}));
     for (int i = 0; i < 20; ++i) {
         objects.edit<text_set>("x", [&](auto set) { set.add(std::string(400, 'x') + std::to_string(i)); });
         (void)machine.close_batch(now);

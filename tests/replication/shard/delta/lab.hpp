@@ -53,7 +53,7 @@ public:
     [[nodiscard]] std::size_t holders(std::size_t node, std::uint64_t number) {
         crdt::version_vector batches;
         batches.advance(replica(node), number);
-        return count_holders(machine(node).acks(), batches);
+        return count_holders(machine(node).others(), batches);
     }
 
     [[nodiscard]] crdt::replica_id replica(std::size_t node) { return objects(node).self(); }

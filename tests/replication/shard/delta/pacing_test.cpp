@@ -23,15 +23,6 @@ namespace {
     return bench;
 }
 
-/// Returns three nodes that are linked in a line. They have nothing more to send.
-[[nodiscard]] lab quiet_line() {
-    lab bench(3);
-    bench.connect(0, 1);
-    bench.connect(1, 2);
-    bench.settle();
-    return bench;
-}
-
 [[nodiscard]] delta_options keeping_nothing() {
     delta_options options;
     options.buffer_bytes_kept = 0;
@@ -139,30 +130,6 @@ BOOST_AUTO_TEST_CASE(a_requested_report_is_not_delayed) {
     bench.machine(0).request_acks();
     bench.pass(0ns);
     BOOST_TEST(bench.holders(0, 1) == 2U);
-}
-
-BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
-    lab bench = quiet_line();
-    fill(bench, 0, 1);
-    bench.machine(0).request_acks();
-    // The node in the middle relays reports after a delay.
-    bench.pass(ack_options().interval);
-    BOOST_TEST(bench.holders(0, 1) == 2U);
-}
-
-BOOST_AUTO_TEST_CASE(a_requested_report_relays_nothing) {
-    lab bench = quiet_line();
-    bench.hold(0, 1);
-    fill(bench, 0, 1);
-    bench.machine(0).request_acks();
-    bench.pass(0ns);
-    // Node 2 acknowledges the batch before node 0's request for a report reaches node 1.
-    bench.let_through(0, 1, 1);
-    bench.machine(1).request_acks();
-    bench.pass(1ms);
-    bench.hold(0, 1, false);
-    bench.pass(0ns);
-    BOOST_TEST(bench.holders(0, 1) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(the_first_batches_on_a_link_are_reported_at_once) {

@@ -74,8 +74,11 @@ struct part_lab : rejoin_host {
     protocol_output out;
     delta_counters counters;
     member_list members{objects.self().node, {}};
-    ack_exchange acks{objects, joined.vector, options.acks, options.frames, out, members};
-    delta_context context{objects, options, joined, acks, members, out, counters};
+    shard_membership others{objects, joined.vector, members};
+    settled_time times{objects, others};
+    change_history history;
+    ack_exchange acks{objects, joined.vector, others, times, options.acks, options.frames, out};
+    delta_context context{objects, options, joined, acks, history, members, out, counters};
     batch_builder own{context};
     source_selector selector{context};
     rejoiner rejoin{context, own, selector, *this};

@@ -74,7 +74,7 @@ BOOST_AUTO_TEST_CASE(no_node_of_a_full_mesh_receives_a_batch_twice) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_change_crosses_a_line_of_nodes_and_is_acknowledged) {
+BOOST_AUTO_TEST_CASE(a_change_crosses_a_line_of_nodes_but_only_the_linked_one_acknowledges_it) {
     lab bench(4);
     bench.connect(0, 1);
     bench.connect(1, 2);
@@ -84,7 +84,7 @@ BOOST_AUTO_TEST_CASE(a_change_crosses_a_line_of_nodes_and_is_acknowledged) {
     const std::uint64_t number = bench.machine(0).close_batch(bench.now());
     bench.settle();
     BOOST_TEST(bench.set(3, "basket").contains("tea"));
-    BOOST_TEST(bench.holders(0, number) == 3U);
+    BOOST_TEST(bench.holders(0, number) == 1U);
     BOOST_TEST(bench.machine(0).counters().batches_redundant == 0U);
 }
 
@@ -285,15 +285,12 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     add(bench, 0, "basket", "tea");
     bench.settle();
     // Node 1 reports that a later process has taken the id of node 0.
-    codec::ack heard;
-    heard.peers.push_back({.about = {1, 1000}, .has = {{{1, 1000}, 5}}});
-    bench.receive(1, 0, codec::encode(heard));
+    bench.receive(1, 0, codec::encode(codec::ack{.rival = 1000}));
     BOOST_TEST(bench.machine(0).acks().guard().fenced_by() != 0U);
     // Node 1 reports five batches that node 0 never made. That alone proves no other process.
     lab other(2);
     other.connect(0, 1);
-    codec::ack impossible;
-    impossible.peers.push_back({.about = {2, 2}, .has = {{{1, 1}, 5}}});
+    const codec::ack impossible{.has = {{{1, 1}, 5}}};
     BOOST_TEST((other.refusal(1, 0, codec::encode(impossible)) == errc::protocol_violation));
     BOOST_TEST(other.machine(0).acks().guard().fenced_by() == 0U);
 }
@@ -530,9 +527,8 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     bench.connect(0, 2);
     bench.settle();
     // Node 1 was cut off, and a later process took its id. Node 1 now returns with writes that it has accepted.
-    codec::ack heard;
-    heard.peers.push_back({.about = {2, 1000}, .has = {{{2, 1000}, 1}}});
-    bench.receive(2, 0, codec::encode(heard));
+    bench.machine(0).link_up(bench.now(), link_id{99}, {{2, 1000}});
+    bench.machine(0).link_down(bench.now(), link_id{99});
     add(bench, 1, "orders", "tea");
     bench.connect(0, 1);
     bench.settle();
@@ -547,24 +543,6 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     bench.settle();
     BOOST_TEST(next == number + 1);
     BOOST_TEST(bench.holders(0, next) == 1U);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_learns_through_other_nodes_that_its_incarnation_is_outdated) {
-    lab bench(4);
-    bench.connect(0, 1);
-    bench.connect(1, 2);
-    bench.connect(2, 3);
-    bench.settle();
-    // Node 3 reports that node 0 once had a higher incarnation. An incarnation is a start time, so this happens if the
-    // clock of node 0 was set back before a restart.
-    codec::ack heard;
-    heard.peers.push_back({.about = {1, 1000}, .has = {}});
-    bench.receive(3, 2, codec::encode(heard));
-    add(bench, 0, "basket", "tea");
-    bench.settle();
-    BOOST_TEST(bench.machine(0).acks().guard().fenced_by() == 1000U);
-    BOOST_TEST(bench.set(3, "basket").contains("tea"));
-    BOOST_TEST(bench.failures().empty());
 }
 
 BOOST_AUTO_TEST_CASE(changes_made_before_an_edit_throws_are_synchronized) {
@@ -654,88 +632,21 @@ BOOST_AUTO_TEST_CASE(many_restarts_of_a_node_do_not_prevent_synchronization) {
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     constexpr std::uint64_t former = 3000;
     lab bench(2);
-    codec::ack heard;
     for (node_id node = 0; node < former; ++node) {
-        heard.peers.push_back({.about = {1000 + node, 1}, .has = {{{1000 + node, 1}, 1}}});
+        bench.machine(0).link_up(bench.now(), link_id{99}, {{1000 + node, 1}});
+        bench.machine(0).link_down(bench.now(), link_id{99});
     }
     bench.connect(0, 1);
-    bench.settle();
-    bench.receive(1, 0, codec::encode(heard));
-    bench.pass(1min);
-    bench.restart(1);
-    bench.connect(0, 1);
-    // The restarted node's write must be acknowledged soon, even before that node has learned of all former nodes.
     add(bench, 1, "basket", "tea");
     const std::uint64_t number = bench.machine(1).close_batch(bench.now());
     bench.pass(5ms);
     BOOST_TEST(bench.holders(1, number) == 1U);
     bench.settle();
-    BOOST_TEST(bench.machine(1).acks().peers().all().size() == former + 1);
-    std::size_t bytes = 0;
+    BOOST_TEST(bench.machine(1).others().peers().all().size() == 1U);
     for (const codec::frame& each : bench.sent(0, 1, frame_kind::ack)) {
-        BOOST_TEST(each.bytes().size() < 64U * 1024);
-        bytes += each.bytes().size();
-    }
-    BOOST_TEST(bytes < 100 * former);
-    // The restarted node does not send these reports back.
-    for (const codec::frame& each : bench.sent(1, 0, frame_kind::ack)) {
-        BOOST_TEST(codec::decode<codec::ack>(each.payload(), {}).peers.size() <= 1U);
+        BOOST_TEST(each.bytes().size() < 256U);
     }
     BOOST_TEST(bench.failures().empty());
-}
-
-BOOST_AUTO_TEST_CASE(the_whole_version_vector_of_a_returning_node_is_relayed) {
-    lab bench(3);
-    bench.connect(0, 1);
-    bench.connect(1, 2);
-    bench.settle();
-    bench.hold(1, 0);
-    add(bench, 1, "basket", "tea");
-    bench.settle();
-    bench.disconnect(1, 2);
-    // Node 2 is absent now, and reports omit the version vectors of absent nodes. So after reconnecting, node 0 does
-    // not learn which batches node 2 has.
-    bench.disconnect(0, 1);
-    bench.connect(0, 1);
-    bench.settle();
-    bench.connect(1, 2);
-    bench.settle();
-    const known_peer* const behind = bench.machine(0).acks().peers().find(bench.replica(2));
-    BOOST_TEST_REQUIRE(behind != nullptr);
-    BOOST_TEST((behind->has.entries() == bench.machine(2).joined()));
-}
-
-BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages) {
-    constexpr std::uint64_t others = 100;
-    lab bench(3);
-    bench.connect(0, 2);
-    bench.settle();
-    // Node 2 reports on 100 other nodes. Each of them has batches 1 to `written` from `origins` different nodes.
-    const auto hear_of_all = [&](std::uint64_t written, std::uint64_t origins) {
-        codec::ack heard;
-        for (node_id node = 0; node < others; ++node) {
-            codec::peer_ack row{.about = {1000 + node, 1}};
-            for (std::uint64_t origin = 0; origin < origins; ++origin) {
-                row.has.push_back({{1000 + origin, 1}, written});
-            }
-            heard.peers.push_back(std::move(row));
-        }
-        bench.receive(2, 0, codec::encode(heard));
-    };
-    hear_of_all(1, others);
-    bench.connect(0, 1);
-    bench.hold(0, 1);
-    bench.pass(1ms);
-    hear_of_all(2, 1);
-    bench.pass(1s);
-    std::size_t bytes = 0;
-    for (const codec::frame& each : bench.sent(0, 1, frame_kind::ack)) {
-        bytes += each.bytes().size();
-    }
-    BOOST_TEST(bytes < 128U * 1024);
-    bench.hold(0, 1, false);
-    bench.settle();
-    BOOST_TEST(bench.machine(1).acks().peers().all().size() == others + 2);
 }
 
 BOOST_AUTO_TEST_CASE(transfers_carry_objects_that_have_outgrown_the_limit) {
@@ -816,8 +727,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
 BOOST_AUTO_TEST_CASE(batch_numbers_out_of_range_are_refused) {
     lab bench(2);
     bench.connect(0, 1);
-    codec::ack endless;
-    endless.peers.push_back({.about = {1, 1}, .has = {{{7, 7}, ~std::uint64_t{0}}}});
+    const codec::ack endless{.has = {{{7, 7}, ~std::uint64_t{0}}}};
     BOOST_TEST((bench.refusal(0, 1, codec::encode(endless)) == errc::protocol_violation));
 }
 

@@ -366,13 +366,14 @@ BOOST_AUTO_TEST_CASE(no_object_is_settled_with_a_peer_that_lacks_the_watermark) 
     forgetful_lab bench(2);
     bench.put(0, "shelf", "tea");
     bench.exchange(0, 1);
-    const ack_exchange& acks = bench.machine(0).acks();
+    const change_history& history = bench.machine(0).history();
     bench.connect(0, 1);
     bench.settle();
-    BOOST_TEST(acks.last_change_at(bench.replica(1)) > 0U);
+    const known_peer* const peer = bench.machine(0).others().peers().find(bench.replica(1));
+    BOOST_TEST(history.last_change_at(peer) > 0U);
     bench.forget(0);
-    BOOST_TEST(!acks.has_watermark(bench.replica(1)));
-    BOOST_TEST(acks.last_change_at(bench.replica(1)) == 0U);
+    BOOST_TEST(!history.has_watermark(peer));
+    BOOST_TEST(history.last_change_at(peer) == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -192,8 +192,7 @@ void acknowledge_a_batch(examples& made) {
 
 /// The repairs of one lab node. It is linked to the other node.
 struct comparing_node : driven_repair {
-    comparing_node(lab& bench, std::size_t node)
-        : driven_repair(bench.objects(node), bench.machine(node).acks()) {
+    comparing_node(lab& bench, std::size_t node) : driven_repair(bench.objects(node), bench.machine(node)) {
         link_up(bench.now(), bench.replica(1 - node));
     }
 

@@ -2,18 +2,14 @@
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "shard/progress/ack_writer.hpp"
-#include "shard/progress/neighbourhood.hpp"
-#include "shard/progress/peer_link.hpp"
+#include "shard/progress/peer_table.hpp"
 #include "shard/progress/probe_log.hpp"
-#include "shard/progress/relay.hpp"
 #include "shard/progress/tracked_vector.hpp"
 #include "shard/progress/vector_ack.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 #include <system_error>
 #include <vector>
@@ -24,10 +20,6 @@ BOOST_AUTO_TEST_SUITE(ack_parts_test)
 
 namespace {
 
-using namespace std::chrono_literals;
-
-constexpr net::monotonic_time now{1s};
-
 tracked_vector vector_of(std::uint64_t origins) {
     tracked_vector made;
     for (node_id node = 1; node <= origins; ++node) {
@@ -35,13 +27,6 @@ tracked_vector vector_of(std::uint64_t origins) {
     }
     return made;
 }
-
-/// The link from node 1 to its only peer.
-struct lone_link {
-    peer_table peers{1};
-    neighbourhood around{peers};
-    peer_link to{link_id{1}, {2, 1}, peers, around};
-};
 
 } // namespace
 
@@ -168,168 +153,34 @@ BOOST_AUTO_TEST_CASE(the_whole_vector_is_repeated_page_by_page) {
     }
 }
 
-// --- ack_writer
+// --- peer_table
 
-BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
-    codec::limits limits;
-    limits.vector_entries_max = 10;
-    protocol_output out;
-    codec::ack head;
-    head.asks = 4;
-    lone_link link;
-    ack_writer writer(head, limits, out, link.to.id);
-    codec::peer_ack row{.about = {1, 1}, .joined_us = 99};
-    for (node_id node = 1; node <= 20; ++node) {
-        row.has.push_back({{node, 1}, 1});
-    }
-    writer.add(row);
-    writer.finish(false);
-    BOOST_TEST_REQUIRE(out.frames.size() == 3U);
-    std::vector<codec::vector_entry> has;
-    for (const protocol_output::outgoing& each : out.frames) {
-        const auto message = codec::decode<codec::ack>(each.frame.payload(), limits);
-        BOOST_TEST_REQUIRE(message.peers.size() == 1U);
-        has.insert(has.end(), message.peers[0].has.begin(), message.peers[0].has.end());
-        // Only the last frame has the fields `asks` and `joined_us`, since the peer needs the whole row to use them.
-        const bool is_last = &each == &out.frames.back();
-        BOOST_TEST(message.tells_more == !is_last);
-        BOOST_TEST(message.asks == (is_last ? 4U : 0U));
-        BOOST_TEST(message.peers[0].joined_us == (is_last ? 99U : 0U));
-    }
-    BOOST_TEST((has == row.has));
-}
-
-BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) {
-    codec::limits limits;
-    limits.vector_entries_max = 10;
-    protocol_output out;
-    lone_link link;
-    ack_writer writer({}, limits, out, link.to.id);
-    codec::peer_ack row{.about = {1, 1}, .tells_neighbours = true};
-    for (node_id node = 1; node <= 20; ++node) {
-        row.has.push_back({{node, 1}, 1});
-        row.neighbours.push_back(node);
-    }
-    writer.add(row);
-    writer.finish(false);
-    std::size_t entries = 0;
-    for (const protocol_output::outgoing& each : out.frames) {
-        entries += codec::decode<codec::ack>(each.frame.payload(), limits).peers.at(0).has.size();
-    }
-    BOOST_TEST(entries == 20U);
-    const auto last = codec::decode<codec::ack>(out.frames.back().frame.payload(), limits);
-    BOOST_TEST(last.peers.at(0).neighbours.size() == 20U);
-}
-
-// --- neighbourhood
-
-BOOST_AUTO_TEST_CASE(a_node_is_absent_if_no_peer_is_linked_to_it_and_no_recent_report_mentions_it) {
+BOOST_AUTO_TEST_CASE(only_the_node_that_has_left_last_keeps_its_whole_vector) {
     peer_table peers(1);
-    neighbourhood around(peers);
-    peers.meet({2, 1})->neighbours = {3};
-    const known_peer& behind = *peers.meet({3, 1});
-    BOOST_TEST(!around.is_present(now, behind));
-    around.set_linked({{2, 1}});
-    BOOST_TEST(around.is_linked(2));
-    BOOST_TEST(!around.is_linked(3));
-    BOOST_TEST(around.is_present(now, behind));
-    around.set_linked({});
-    BOOST_TEST(!around.is_present(now, behind));
-    peers.set_relayed({3, 1}, now);
-    BOOST_TEST(around.is_present(now, behind));
-    BOOST_TEST(!around.is_present(now + 1min, behind));
+    for (const crdt::replica_id& each : {crdt::replica_id{2, 1}, crdt::replica_id{3, 1}}) {
+        peers.link_up(each);
+        peers.raise_vector(each, {1, 1}, 5);
+        peers.raise_vector(each, {9, 1}, 7);
+    }
+    peers.link_down(2);
+    BOOST_TEST(peers.find(2)->has.size() == 2U);
+    peers.link_down(3);
+    BOOST_TEST(peers.find(2)->is_retired);
+    BOOST_TEST(peers.find(2)->has.size() == 1U);
+    BOOST_TEST(peers.find(2)->has.at({1, 1}) == 5U);
+    BOOST_TEST(peers.find(3)->has.size() == 2U);
 }
 
-// --- relay
-
-namespace {
-
-/// Node 1, which relays reports about other nodes to node 2.
-struct relay_lab {
-    /// Adds a node that is linked to node 1 and has joined a batch of node 9.
-    void add_node(node_id node) {
-        peers.raise_vector({node, 1}, {9, 1}, 1);
-        linked.push_back({node, 1});
-        around.set_linked(linked);
-    }
-
-    std::vector<codec::peer_ack> rows() {
-        std::vector<codec::peer_ack> added;
-        to.add_rows(now, questions, added);
-        return added;
-    }
-
-    peer_table peers{1};
-    neighbourhood around{peers};
-    std::vector<crdt::replica_id> linked;
-    probe_log questions;
-    replication::relay to{{2, 1}, peers, around};
-};
-
-} // namespace
-
-BOOST_AUTO_TEST_CASE(only_new_entries_are_relayed) {
-    relay_lab node;
-    node.add_node(3);
-    BOOST_TEST(node.rows().size() == 1U);
-    BOOST_TEST(node.rows().empty());
-    node.peers.raise_vector({3, 1}, {8, 1}, 5);
-    const auto rows = node.rows();
-    BOOST_TEST_REQUIRE(rows.size() == 1U);
-    BOOST_TEST((rows[0].has == std::vector<codec::vector_entry>{{{8, 1}, 5}}));
-}
-
-BOOST_AUTO_TEST_CASE(a_report_is_not_relayed_to_a_peer_that_gets_it_directly) {
-    relay_lab node;
-    node.peers.meet({2, 1})->neighbours = {3};
-    node.add_node(3);
-    node.add_node(4);
-    const auto rows = node.rows();
-    BOOST_TEST_REQUIRE(rows.size() == 1U);
-    BOOST_TEST(rows[0].about.node == 4U);
-}
-
-BOOST_AUTO_TEST_CASE(a_row_is_not_relayed_to_the_peer_that_sent_it) {
-    relay_lab node;
-    node.add_node(3);
-    BOOST_TEST(node.rows().size() == 1U);
-    const known_peer& known = *node.peers.find(3);
-    const bool was_up_to_date = node.to.is_up_to_date(known);
-    BOOST_TEST(was_up_to_date);
-    node.peers.raise_vector({3, 1}, {8, 1}, 5);
-    node.to.received(known, 0, 0, was_up_to_date);
-    BOOST_TEST(node.rows().empty());
-}
-
-BOOST_AUTO_TEST_CASE(the_next_page_is_sent_once_the_peer_has_acknowledged_the_previous_one) {
-    relay_lab node;
-    for (node_id each = 10; each < 510; ++each) {
-        node.add_node(each);
-    }
-    const std::size_t first = node.rows().size();
-    BOOST_TEST(first < 500U);
-    BOOST_TEST(node.to.has_more());
-    BOOST_TEST(node.rows().empty());
-    BOOST_TEST(node.questions.receive_answer(node.questions.take_probe()));
-    BOOST_TEST(node.rows().size() == 500 - first);
-    BOOST_TEST(!node.to.has_more());
-}
-
-BOOST_AUTO_TEST_CASE(rows_of_all_nodes_are_relayed_even_if_most_rows_change_between_reports) {
-    relay_lab node;
-    for (node_id each = 10; each < 1510; ++each) {
-        node.add_node(each);
-    }
-    int acks = 0;
-    for (std::uint64_t number = 2; !node.to.has_sent_all() && acks < 20; ++number, ++acks) {
-        (void)node.rows();
-        node.questions.receive_answer(node.questions.take_probe());
-        for (node_id each = 10; each < 1010; ++each) {
-            node.peers.raise_vector({each, 1}, {9, 1}, number);
-        }
-    }
-    BOOST_TEST(acks < 20);
-    BOOST_TEST(node.to.has_more());
+BOOST_AUTO_TEST_CASE(the_reports_of_a_former_incarnation_are_ignored) {
+    peer_table peers(1);
+    peers.link_up({2, 1});
+    peers.raise_vector({2, 1}, {1, 1}, 5);
+    peers.link_up({2, 2});
+    peers.raise_vector({2, 1}, {1, 1}, 6);
+    peers.raise_times({2, 1}, 7, 7);
+    BOOST_TEST(peers.find(2)->has.empty());
+    BOOST_TEST(peers.find(2)->joined_us == 0U);
+    BOOST_TEST(peers.find(2)->links == 2U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -160,7 +160,7 @@ struct requesting_lab {
     }
 
     lab bench{2};
-    driven_repair node{bench.objects(0), bench.machine(0).acks()};
+    driven_repair node{bench.objects(0), bench.machine(0)};
     const std::uint64_t type = lab_types().at<text_set>().id();
     std::uint64_t request = 0;
 };
@@ -180,7 +180,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
     object_store objects(lab_types(), {1, 1});
     member_list members(objects.self().node, {});
     replicator machine(objects, members);
-    driven_repair node(objects, machine.acks());
+    driven_repair node(objects, machine);
     node.repair.repair_now();
     const net::monotonic_time now{1s};
     static_cast<void>(node.tick(now));
@@ -629,7 +629,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
 
 BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
     lab bench(2);
-    driven_repair node(bench.objects(0), bench.machine(0).acks());
+    driven_repair node(bench.objects(0), bench.machine(0));
     node.link_up(bench.now(), bench.replica(1));
     node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1}));
     node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));

@@ -6,6 +6,7 @@
 #include <phoenix/net/turn_budget.hpp>
 
 #include "shard/repair/anti_entropy.hpp"
+#include "shard/replicator/replicator.hpp"
 
 #include <algorithm>
 #include <cstdint>
@@ -31,8 +32,9 @@ struct hasty_host final : repair_host {
 /// The protocols `anti_entropy` and `rpc` of one node, which has at most one link.
 class driven_repair {
 public:
-    driven_repair(object_store& objects, ack_exchange& acks)
-        : calls(loop, objects.self().node, {}), repair(loop, objects, acks, calls, {}, {}, {}) {
+    driven_repair(object_store& objects, replicator& machine)
+        : calls(loop, objects.self().node, {}),
+          repair(loop, objects, machine.acks(), machine.history(), calls, {}, {}, {}) {
         tasks_.spawn(repair.run());
     }
 

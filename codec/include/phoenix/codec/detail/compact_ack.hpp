@@ -6,9 +6,8 @@
 //   ack_expander expander;
 //   const ack restored = expander.expand(received.payload(), bounds);
 //
-// In a partial mesh, every node's version vector travels over every link, so acks outweigh small batches. An entry
-// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. codec/schema/compressed.fbs
-// specifies the format. Not thread-safe.
+// An entry of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`.
+// codec/schema/compressed.fbs specifies the format. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -16,6 +15,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -30,38 +30,32 @@ namespace detail {
 
 class varint_reader;
 
-/// An identity, and the times of the last row about it.
-struct ack_slot {
-    identity replica;
-    std::uint64_t joined_us = 0;
-    std::uint64_t stable_us = 0;
-};
+/// The numbers of an ack apart from its vector, in the order of the compact form.
+using ack_fields = std::array<std::uint64_t, 10>;
 
 } // namespace detail
 
 class ack_compactor {
 public:
-    /// Returns the `compact_ack` for an ack, or an empty frame if it has `empty_hops`. The peer must receive all results,
-    /// in order. Throws errc::limit_exceeded if the frame is too large; the connection must then be closed.
+    /// Returns the `compact_ack` for an ack. The peer must receive all results, in order. Throws errc::limit_exceeded if
+    /// the frame is too large; the connection must then be closed.
     [[nodiscard]] frame compact(const ack& message, const limits& bounds);
 
-    /// Returns the frame to send for an `ack` that this process has encoded: its compact form if that is worth the work,
-    /// otherwise the ack itself.
-    [[nodiscard]] frame compact_if_large(frame original, const limits& bounds);
+    /// Returns the frame to send for an `ack` that this process has encoded. An ack without a time and with at most one
+    /// entry stays as it is, since a writer may be waiting for it.
+    [[nodiscard]] frame compact_unless_receipt(frame original, const limits& bounds);
 
 private:
-    void write_row(const peer_ack& row);
-    /// Returns the identity's slot; null if it has none.
-    detail::ack_slot* write_identity(const identity& replica);
+    void write_identity(const identity& replica);
     void write(std::uint64_t number);
 
-    std::vector<detail::ack_slot> slots_;
+    detail::ack_fields previous_{};
+    std::vector<identity> slots_;
     /// The indexes of `slots_`, in the order of their identities.
     std::vector<std::uint16_t> sorted_;
     /// The position in `sorted_` after the last identity. Vectors are ascending, so the next one is often there.
     std::size_t next_ = 0;
-    /// Kept between calls, so that their memory is reused.
-    ack decoded_;
+    /// Kept between calls, so that its memory is reused.
     std::vector<std::byte> payload_;
 };
 
@@ -72,18 +66,10 @@ public:
     [[nodiscard]] ack expand(std::span<const std::byte> payload, const limits& bounds);
 
 private:
-    /// The numbers of vector entries and neighbours in the rows that were read so far.
-    struct totals {
-        std::uint64_t entries = 0;
-        std::uint64_t neighbours = 0;
-    };
+    [[nodiscard]] identity read_identity(detail::varint_reader& in);
 
-    [[nodiscard]] peer_ack read_row(detail::varint_reader& in, const limits& bounds, totals& so_far);
-    /// Returns the identity's slot, or `unkept_` if it has none. The result is valid until the next call.
-    [[nodiscard]] detail::ack_slot& read_identity(detail::varint_reader& in);
-
-    std::vector<detail::ack_slot> slots_;
-    detail::ack_slot unkept_;
+    detail::ack_fields previous_{};
+    std::vector<identity> slots_;
 };
 
 } // namespace phoenix::codec
