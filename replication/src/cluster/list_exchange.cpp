@@ -34,10 +34,8 @@ namespace {
 
 } // namespace
 
-list_exchange::list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
-                             std::function<void()> changed)
-    : address_(std::move(address)), can_vote_(can_vote), initial_members_(initial_members),
-      changed_(std::move(changed)) {}
+list_exchange::list_exchange(bool can_vote, std::uint64_t initial_members, std::function<void()> changed)
+    : can_vote_(can_vote), initial_members_(initial_members), changed_(std::move(changed)) {}
 
 std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
     static constexpr std::array all{codec::frame_kind::raft_member_list, codec::frame_kind::list_status,
@@ -245,6 +243,9 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
         next_.reset();
     }
     if (std::exchange(is_unsettled_, false)) {
+        if (std::exchange(address_seen_, address()) != address()) {
+            retry_due_ = {};
+        }
         for (auto& [id, link] : links_) {
             try {
                 serve(id, link, out);
@@ -316,9 +317,15 @@ void list_exchange::check() const noexcept {
 
 // --- Requests.
 
+std::string list_exchange::address() const {
+    // A restarted node keeps its listed address until a link shows which interface its wildcard stands for.
+    const codec::list_row* const own = find_row(current_, self_);
+    return node_->address().value_or(own != nullptr ? own->address : "");
+}
+
 codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const {
     return joining_row(in, {.node = self_,
-                            .address = address_,
+                            .address = address(),
                             .can_vote = can_vote_,
                             .keeps_data = node_->keeps_data(),
                             .claim = node_->holders().claim(),
@@ -333,7 +340,7 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     const codec::list_row* const own = find_row(current_, self_);
     const bool is_member = own != nullptr && own->is_member();
     if (!has_handed_over_) {
-        const bool is_up_to_date = is_member && own->address == address_ && own->can_vote == can_vote_ &&
+        const bool is_up_to_date = is_member && own->address == address() && own->can_vote == can_vote_ &&
                                    own->keeps_data == node_->keeps_data() && node_->holders().is_up_to_date();
         return is_up_to_date ? std::nullopt : std::optional(own_row(current_));
     }

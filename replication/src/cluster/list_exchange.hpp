@@ -1,6 +1,6 @@
 // Spreads a Raft-managed member list, opens links between its members, and carries requests for changes to the voters.
 //
-//   list_exchange exchange(address, can_vote, 0, [] { ... });
+//   list_exchange exchange(can_vote, 0, [] { ... });
 //   self.add(exchange);
 //   exchange.offer(committed);                      // from the Raft group, or from disk
 //   exchange.use(exchange.latest());                // once it is on disk
@@ -48,10 +48,9 @@ public:
     /// The pause between two attempts of a request.
     static constexpr net::nanoseconds retry_interval = std::chrono::milliseconds(250);
 
-    /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
+    /// `can_vote` is the value for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted. `initial_members` is node_options::bootstrap_expect.
-    list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
-                  std::function<void()> changed);
+    list_exchange(bool can_vote, std::uint64_t initial_members, std::function<void()> changed);
 
     // --- Lists.
 
@@ -117,6 +116,9 @@ public:
     /// Returns the first list, without its numbers.
     [[nodiscard]] codec::raft_member_list draft_first() const;
 
+    /// Returns the address for this node's row.
+    [[nodiscard]] std::string address() const;
+
 private:
     struct link_state {
         node_id node = 0;
@@ -175,7 +177,6 @@ private:
     void send_requests(protocol_output& out);
     void check() const noexcept;
 
-    const std::string address_;
     const bool can_vote_;
     const std::uint64_t initial_members_;
     const std::function<void()> changed_;
@@ -196,6 +197,8 @@ private:
     net::monotonic_time retry_due_ = net::no_deadline;
     /// The value of holder_record::claim() at the last tick.
     std::uint64_t claim_seen_ = 0;
+    /// The result of address() when the links last changed.
+    std::string address_seen_;
     /// The addresses that the node dials only because of this exchange.
     std::set<std::string> dialled_;
 

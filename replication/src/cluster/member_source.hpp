@@ -49,6 +49,9 @@ public:
     /// Closes a link. Calls protocol::link_down() of all protocols before it returns.
     virtual void close_link(link_id link, const std::string& why) = 0;
 
+    /// See node_options::address. Returns nothing if the node has only a wildcard, and has had no link yet.
+    [[nodiscard]] virtual std::optional<std::string> address() const = 0;
+
     /// Like node_admin::dial() and node_admin::stop_dialling().
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;

@@ -284,16 +284,11 @@ void node_flags::apply_identity() {
 }
 
 void node_flags::apply_member_list() {
-    const auto expect_address = [](const std::string& address) {
-        if (!is_member_address(address)) {
-            throw std::runtime_error(
-                "--advertise: expected HOST:PORT at which other peers can dial this one, such "
-                "as 10.0.0.1:7101, found " +
-                address);
-        }
-    };
-    if (flags_.is_given("--advertise")) {
-        expect_address(options_.address.emplace(address_));
+    if (flags_.is_given("--advertise") && !is_member_address(options_.address.emplace(address_))) {
+        throw std::runtime_error(
+            "--advertise: expected HOST:PORT at which other peers can dial this one, such "
+            "as 10.0.0.1:7101, found " +
+            address_);
     }
     if (!is_raft_managed_ && options_.bootstrap_expect == 0) {
         options_.raft_members.reset();
@@ -306,10 +301,6 @@ void node_flags::apply_member_list() {
         throw std::runtime_error(fmt::format("--bootstrap-expect: expected --data on the peers 1 to {}, "
                                              "which must remember that they have created the cluster",
                                              options_.bootstrap_expect));
-    }
-    // The list needs the address before any link has shown which interface a wildcard stands for.
-    if (!options_.address && !options_.listen.empty()) {
-        expect_address(options_.listen.front().to_string());
     }
     options_.raft_members = listed_;
 }

@@ -22,7 +22,7 @@ namespace phoenix::replication::detail {
 namespace {
 
 constexpr auto stamp_kind = record_kind{0x5354414D};
-constexpr std::uint64_t stamp_format = 7;
+constexpr std::uint64_t stamp_format = 8;
 
 } // namespace
 

@@ -66,9 +66,9 @@ public:
     /// Returns an outcome once there is one.
     using condition = std::function<std::optional<result<std::uint64_t>>()>;
 
-    parts(net::loop& owner, const member_options& settings, std::string announced, raft::raft_service& voting)
-        : loop(owner), options(settings), address(std::move(announced)), groups(voting),
-          exchange(address, can_vote(), initial_members(), [this] { changed(); }) {
+    parts(net::loop& owner, const member_options& settings, raft::raft_service& voting)
+        : loop(owner), options(settings), groups(voting),
+          exchange(can_vote(), initial_members(), [this] { changed(); }) {
         if (can_vote()) {
             keeper = std::make_unique<detail::list_keeper>(owner, voting, exchange);
         }
@@ -91,7 +91,6 @@ public:
 
     net::loop& loop;
     const member_options options;
-    const std::string address;
     raft::raft_service& groups;
     list_exchange exchange;
     /// Null unless this node can vote.
@@ -330,9 +329,8 @@ net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers,
 
 // --- The interface.
 
-member_service::member_service(net::loop& owner, const member_options& options, std::string address,
-                               raft::raft_service& groups)
-    : parts_(std::make_unique<parts>(owner, options, std::move(address), groups)) {}
+member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service& groups)
+    : parts_(std::make_unique<parts>(owner, options, groups)) {}
 
 member_service::~member_service() = default;
 
@@ -371,7 +369,7 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
                     "the list is full: it holds at most {} members, and {} nodes with the former members",
                     list_members_max, list_rows_max));
         }
-        if (has_member(list, self) && find_row(list, self)->address == with.address) {
+        if (has_member(list, self) && find_row(list, self)->address == with.exchange.address()) {
             return result<std::uint64_t>::ok(list.number);
         }
         return std::nullopt;

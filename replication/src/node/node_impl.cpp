@@ -1121,7 +1121,8 @@ void node_impl::mark_named_members() {
 }
 
 void node_impl::update_routes() {
-    members_.merge({.node = self().node, .incarnation = self().incarnation, .address = mesh_.address()});
+    members_.merge(
+        {.node = self().node, .incarnation = self().incarnation, .address = address().value_or("")});
     std::map<node_id, std::string> addresses;
     for (const auto& [node, row] : list_.rows()) {
         if (node != self().node && list_.is_listed(node) && !row.is_banned() && !is_banned_) {

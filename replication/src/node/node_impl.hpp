@@ -295,6 +295,8 @@ private:
         return shard_.durable().is_durable_at(peer, batches);
     }
 
+    [[nodiscard]] std::optional<std::string> address() const override { return mesh_.address(); }
+
     bool dial(const std::string& address) override { return mesh_.dial(address); }
 
     bool stop_dialling(std::string_view address) override { return mesh_.stop_dialling(address); }

@@ -54,6 +54,8 @@ using telemetry::metric_writer;
     out.counter("phoenix_connections_evicted_total", "Handshakes that were ended to make room for others.")
         .add(counted.evicted);
     out.counter("phoenix_sessions_total", "Connections that became sessions.").add(counted.sessions);
+    out.gauge("phoenix_relaying_links", "Links between other members that this node carries.")
+        .add(counted.relaying);
     out.gauge("phoenix_clients", "Linked processes that keep a copy without being members.")
         .add(status.clients.linked);
     auto writes = out.counter("phoenix_client_writes_total", "Writes of these clients.");

@@ -78,7 +78,7 @@ void service_host::attach(node_impl& core) {
         if (list->directory.empty()) {
             list->directory = options_.directory.empty() ? options_.raft.directory : options_.directory;
         }
-        add(members_.emplace(loop_, *list, core.sessions().address(), groups_));
+        add(members_.emplace(loop_, *list, groups_));
     }
 }
 

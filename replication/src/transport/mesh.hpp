@@ -56,8 +56,8 @@ public:
     /// Sets node_options::address. Call before listen().
     void set_address(const std::optional<std::string>& configured) { state_.address.configure(configured); }
 
-    /// The address that this node announces; empty if it has none. A change calls mesh_handler::targets_changed().
-    [[nodiscard]] const std::string& address() const noexcept { return state_.address.text(); }
+    /// See own_address::text(). A change calls mesh_handler::targets_changed().
+    [[nodiscard]] std::optional<std::string> address() const { return state_.address.text(); }
 
     /// See router::set_members().
     void set_members(const std::map<node_id, std::string>& addresses) { router_.set_members(addresses); }

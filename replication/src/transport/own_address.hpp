@@ -29,8 +29,11 @@ public:
     /// Takes the local end of a connection to a peer. Returns true if the address has changed.
     bool learn(const net::endpoint& local);
 
-    /// Empty if there is none. It changes only to an address with a wider scope_of().
-    [[nodiscard]] const std::string& text() const noexcept { return text_; }
+    /// Returns nothing while there is only a wildcard, and an empty text if the node cannot be dialled. The address changes
+    /// only to one with a wider scope_of().
+    [[nodiscard]] std::optional<std::string> text() const {
+        return wildcard_ && text_.empty() ? std::nullopt : std::optional(text_);
+    }
 
 private:
     bool offer(const net::endpoint& candidate);

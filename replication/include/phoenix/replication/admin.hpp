@@ -103,8 +103,7 @@ public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
     /// Called only by the node: see node_admin::members().
-    member_service(net::loop& owner, const member_options& options, std::string address,
-                   raft::raft_service& groups);
+    member_service(net::loop& owner, const member_options& options, raft::raft_service& groups);
     ~member_service() override;
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a

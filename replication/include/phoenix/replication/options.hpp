@@ -342,7 +342,7 @@ struct node_options {
     listen_addresses listen = {};
     /// The address at which the other members dial this node, as "HOST:PORT"; an empty text if they cannot. By default,
     /// it is the first address in `listen` that other machines can reach, or else the first one. A wildcard stands for
-    /// the interface of the first link. Set this behind address translation, and for `raft_members` with a wildcard.
+    /// the interface of the first link. Set this behind address translation.
     std::optional<std::string> address = {};
     /// Peers that this node dials, each as "HOST:PORT" or as a name with SRV records, "_phoenix._tcp.example.org". All
     /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting

@@ -28,7 +28,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 11;
+constexpr std::uint32_t snapshot_format = 12;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
