@@ -53,12 +53,6 @@ public:
         }
     }
 
-    /// Records that every key may have changed, and frees the log's memory.
-    void discard() noexcept {
-        recent_ = std::vector<change>();
-        forgotten_ = ++count_;
-    }
-
     /// Calls visit(key) once for each key that has changed since count() was `seen`, in ascending order. Returns false,
     /// without any call, if the log no longer reaches back that far.
     template <class Visit>

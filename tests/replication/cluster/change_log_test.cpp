@@ -60,9 +60,6 @@ BOOST_AUTO_TEST_CASE(a_reader_whose_last_visit_is_no_longer_logged_reads_everyth
     changes.note({node_id(kept + 1), 1});
     BOOST_TEST((since(changes, seen) == std::nullopt));
     BOOST_TEST((since(changes, changes.count() - 1) == origins{{node_id(kept + 1), 1}}));
-    const std::uint64_t last = changes.count();
-    changes.discard();
-    BOOST_TEST((since(changes, last) == std::nullopt));
     BOOST_TEST((since(changes, changes.count()) == origins{}));
 }
 

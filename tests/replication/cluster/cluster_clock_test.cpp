@@ -30,10 +30,10 @@ constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
     machine(const type_registry& types, node_id id, const std::vector<node_id>& members)
-        : objects(types, {id, 1}), list(id, members), acks(objects, joined, options, frames, out, list) {
+        : objects(types, {id, 1}), list(id, members) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {
-            acks.members().merge({.node = each, .incarnation = 1});
+            list.merge({.node = each, .incarnation = 1});
         }
     }
 
@@ -50,7 +50,9 @@ struct machine {
     protocol_output out;
     object_store objects;
     member_list list;
-    ack_exchange acks;
+    shard_membership others{objects, joined, list};
+    settled_time times{objects, others};
+    ack_exchange acks{objects, joined, others, times, options, frames, out};
     clock_exchange clocks{frames,
                           now,
                           {[this] { return wall_us; },

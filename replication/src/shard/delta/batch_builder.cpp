@@ -4,7 +4,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "shard/progress/ack_writer.hpp"
+#include "shard/progress/vector_ack.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -5,7 +5,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "shard/progress/ack_writer.hpp"
+#include "shard/progress/vector_ack.hpp"
 
 #include <fmt/format.h>
 

@@ -26,7 +26,7 @@ void announce(lab& bench, std::size_t nodes, std::size_t about, codec::member ro
     row.node = bench.replica(about).node;
     row.incarnation = bench.replica(about).incarnation;
     for (std::size_t each = 0; each < nodes; ++each) {
-        bench.machine(each).acks().members().merge(row);
+        bench.machine(each).others().members().merge(row);
     }
 }
 

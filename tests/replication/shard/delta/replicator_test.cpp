@@ -632,8 +632,8 @@ BOOST_AUTO_TEST_CASE(many_restarts_of_a_node_do_not_prevent_synchronization) {
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     constexpr std::uint64_t former = 3000;
     lab bench(2);
-    for (node_id node = 0; node < former; ++node) {
-        bench.machine(0).link_up(bench.now(), link_id{99}, {{1000 + node, 1}});
+    for (node_id node = 1000; node < 1000 + former; ++node) {
+        bench.machine(0).link_up(bench.now(), link_id{99}, {{node, 1}});
         bench.machine(0).link_down(bench.now(), link_id{99});
     }
     bench.connect(0, 1);

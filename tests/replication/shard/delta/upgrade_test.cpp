@@ -133,12 +133,12 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_the_latest_version_of_a_type_still_ackn
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     const object_type& type = types().at<tally>();
-    bench.machine(0).acks().members().merge(
+    bench.machine(0).others().members().merge(
         {.node = bench.replica(0).node, .incarnation = bench.replica(0).incarnation, .types = types().ids()});
-    bench.machine(0).acks().members().merge({.node = bench.replica(1).node,
-                                             .incarnation = bench.replica(1).incarnation,
-                                             .types = {type.previous_id()},
-                                             .skipped = {type.id()}});
+    bench.machine(0).others().members().merge({.node = bench.replica(1).node,
+                                               .incarnation = bench.replica(1).incarnation,
+                                               .types = {type.previous_id()},
+                                               .skipped = {type.id()}});
     bench.connect(0, 1);
     bench.count(0, "visits", 1);
     const std::uint64_t written = bench.machine(0).close_batch(bench.now());

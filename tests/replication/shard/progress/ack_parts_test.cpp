@@ -92,8 +92,7 @@ BOOST_AUTO_TEST_CASE(a_reader_visits_the_entries_that_changed_since_a_revision) 
     joined.visit_changes(seen, visit);
     BOOST_TEST(visited == std::vector<std::uint64_t>{2});
     visited.clear();
-    joined.assign(joined.entries());
-    joined.visit_changes(joined.revision() - 1, visit);
+    joined.visit_changes(0, visit);
     BOOST_TEST(visited.size() == 3U);
 }
 
