@@ -1285,6 +1285,12 @@ cluster_lag node_impl::lag() {
     };
     cluster_lag all = lag_of(shard_);
     for_each_copy([&](shard& copy) { add_lag(lag_of(copy), all); });
+    for (member_lag& each : all.members) {
+        const session* const link = mesh_.find(each.node);
+        if (each.reached == member_route::linked && link != nullptr && link->relay() != 0) {
+            each.reached = member_route::relayed;
+        }
+    }
     return all;
 }
 

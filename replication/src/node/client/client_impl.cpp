@@ -147,8 +147,8 @@ net::task<> client_impl::run_link(net::endpoint address) {
     if (!met.welcomed) {
         std::rethrow_exception(met.failure);
     }
-    session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
-                 address.to_string(), session_options_);
+    session link(loop_, session_id{}, std::move(stream), *met.welcomed,
+                 {handshake::side::dialer, address.to_string()}, session_options_);
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
