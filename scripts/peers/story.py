@@ -41,7 +41,8 @@ class Story:
                        for source in (1, 2, 3) for target in (1, 2, 3) if source != target}
         for number, own in enumerate(ports, 1):
             dials = [relay.port for (source, _), relay in self.relays.items() if source == number]
-            Node(cluster, admin, number, own, dials, OPTIONS)
+            # Without addresses, the nodes find no way around the relays.
+            Node(cluster, admin, number, own, dials, (*OPTIONS, "--advertise", ""))
         self.nodes = cluster.start()
         self.backends = {}  # this script's own account: the address, the release and the peak of each name
         self.step = 0

@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 147);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 35);
-    BOOST_TEST(named == 53);
+    BOOST_TEST(named == 55);
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_optional_kinds_are_free) {

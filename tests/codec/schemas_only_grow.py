@@ -26,7 +26,7 @@ CHANGES = (
     (r"  is_atomic: bool;\n", "", "TransferBegin.is_atomic is gone"),
     (r"  first: ulong;\n", "", "Batch.first is gone"),
     (r"messages: ulong", "messages: uint", "types differ"),
-    (r"flags: \[ubyte\]", "flags: [ushort]", "types differ"),
+    (r"types: \[ulong\]", "types: [uint]", "types differ"),
     (r"(?s)  first: ulong;(.*?)  last: ulong;", r"  last: ulong;\1  first: ulong;", "offset"),
     (r"first: ulong", "foremost: ulong", "is gone"),
     (r"  origin: Identity;\n", "  origin: Identity;\n  more: ulong;\n", "offset"),

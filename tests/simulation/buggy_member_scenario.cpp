@@ -93,6 +93,9 @@ private:
         options.secret = secret;
         options.directory = "/";
         vary_packing(options);
+        // All links of the buggy node must pass its proxies. Without relays, it is more often a node's only source.
+        options.address = "";
+        options.tuning.session.splices_max = has_relays_ ? options.tuning.session.splices_max : 0;
         if (id == buggy_) {
             options.listen = inner_address_of(id);
         }
@@ -380,6 +383,7 @@ private:
     const node_id buggy_ = node_id(random_.between(1, nodes));
     const node_id first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : node_id(1);
     const bool is_agreed_ = random_.below(3) == 0;
+    const bool has_relays_ = random_.below(3) == 0;
     const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;
     frame_bugs bugs_;
     buggy_ledger ledger_;

@@ -17,6 +17,8 @@
 #include <phoenix/replication/options.hpp>
 
 #include "transport/mac.hpp"
+#include "transport/relay.hpp"
+#include "transport/socket_transport.hpp"
 
 #include <array>
 #include <cstring>
@@ -36,6 +38,8 @@ public:
     [[nodiscard]] static net::task<> run(net::stream dialer, const proxy_route* route, frame_bugs* bugs) {
         net::stream acceptor = co_await net::connect(route->target);
         buggy_connection self(*route, *bugs);
+        const std::string opening = co_await replication::peek_opening(&dialer);
+        self.is_spliced_ = opening.starts_with(replication::relay_opening);
         const bool is_incoming = !route->is_outgoing;
         co_await net::when_any(self.forward(&dialer, &acceptor, route->is_outgoing),
                                self.forward(&acceptor, &dialer, is_incoming));
@@ -53,7 +57,8 @@ private:
             }
             std::vector<std::byte> out;
             try {
-                out = convert(reader, arrived, is_buggy);
+                out = is_spliced_ ? std::vector(arrived.begin(), arrived.end())
+                                  : convert(reader, arrived, is_buggy);
             } catch (const std::exception& e) {
                 route_.blame(std::string("the proxy of the buggy member has failed: ") + e.what());
                 throw;
@@ -104,7 +109,17 @@ private:
         if (frame.kind() == kind::hello) {
             peer_hello_ = frame;
         }
+        if (frame.kind() == kind::welcome) {
+            return without_move(frame);
+        }
         return frame.kind() == kind::proof ? proof(!route_.is_outgoing, true_hello_) : frame;
+    }
+
+    /// The proxy could not follow compressed frames from the middle of a session.
+    [[nodiscard]] static codec::frame without_move(const codec::frame& frame) {
+        auto message = codec::decode<codec::welcome>(frame, {});
+        message.moved_session = 0;
+        return codec::encode(message);
     }
 
     [[nodiscard]] codec::frame outgoing(const codec::frame& frame) {
@@ -114,6 +129,8 @@ private:
             return sent_hello_ = maybe_alter(frame);
         case kind::proof:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
+        case kind::welcome:
+            return maybe_alter(without_move(frame));
         case kind::keyspace_frames:
             return alter_envelope(frame);
         case kind::batch:
@@ -210,6 +227,8 @@ private:
     const proxy_route& route_;
     frame_bugs& bugs_;
     const bool expands_acks_;
+    /// True for a connection to a relay, whose bytes pass unchanged.
+    bool is_spliced_ = false;
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;

@@ -203,7 +203,7 @@ std::string cluster::judge_knowledge(bool is_complete) const {
             if (!peer.has.leq(about->second.has)) {
                 return who + " believes that" + whom + " has batches that" + whom + " lacks";
             }
-            if (is_complete && !about->second.has.leq(peer.has)) {
+            if (is_complete && peer.is_linked && !about->second.has.leq(peer.has)) {
                 return who + " does not know of all batches that" + whom + " has";
             }
             ++known;

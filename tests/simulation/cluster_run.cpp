@@ -1,6 +1,7 @@
 #include "cluster_run.hpp"
 
 #include <algorithm>
+#include <array>
 #include <string>
 #include <utility>
 
@@ -84,7 +85,19 @@ net::sim::plan draw_orderly_plan(std::uint64_t seed) {
 net::sim::outcome run_cluster(const net::sim::run_options& options, const net::sim::plan& plan,
                               cluster_shape shape, const cluster_course& course) {
     shape.journal = options.journal;
-    const std::string about = shape.describe();
+    // Members that announce no address link only as they dial, and through relays. Without these, batches must be forwarded.
+    const std::uint64_t routes = net::sim::random_source(options.seed, "routes").below(3);
+    if (routes > 0) {
+        shape.session.splices_max = routes == 1 ? shape.session.splices_max : 0;
+        shape.adjust = [adjust = std::move(shape.adjust)](replication::node_options& each) {
+            each.address = "";
+            if (adjust) {
+                adjust(each);
+            }
+        };
+    }
+    const std::string about =
+        shape.describe() + std::array{"", "; no other direct links", "; no other links"}.at(routes);
     cluster nodes(options.seed, plan, std::move(shape));
     nodes.world().note(about);
 

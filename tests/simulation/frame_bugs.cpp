@@ -124,8 +124,8 @@ frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&
     std::ranges::for_each(codec::detail::known_kinds, draw, &codec::detail::kind_traits::name);
     std::ranges::for_each(codec::detail::body_uses, draw, &codec::detail::body_use::table);
     // Most runs have no such frame. If these were drawn too, even a hundred runs could miss one of them.
-    for (const char* const kind :
-         {"cache_revocation", "conflict_reply", "conflict_request", "rpc_cancel", "transfer_cancel"}) {
+    for (const char* const kind : {"cache_revocation", "conflict_reply", "conflict_request", "route",
+                                   "rpc_cancel", "transfer_cancel"}) {
         bugs_.at(kind).exists = true;
     }
 }
@@ -188,6 +188,7 @@ std::map<std::string, std::uint64_t> frame_bugs::counts() const {
     for (const auto& [kind, each] : bugs_) {
         all.emplace(kind, each.altered);
     }
+    all.erase("moved"); // it has no fields
     return all;
 }
 

@@ -41,6 +41,8 @@ cluster_shape draw_relayed_shape(net::sim::random_source& random, bool uses_tls)
             // "10.0.0.2:7000" becomes the relay's port 7002.
             each = "10.0.0." + std::to_string(relay) + ":700" + each[each.find(':') - 1];
         }
+        // Members must not find a way around the relay.
+        options.address = "";
         // The default, which a relay must not be able to lower.
         options.security.frames = replication::frame_authentication::preferred;
         if (uses_tls) {

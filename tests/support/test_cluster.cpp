@@ -185,6 +185,19 @@ test_node& test_cluster::add() {
     return add(options(node_id(nodes().size() + 1), addresses(nodes().size())));
 }
 
+void test_cluster::cut_unnamed_links() {
+    const auto names = [](const test_node& one, const test_node& other) {
+        return std::ranges::count(one.options.peers, other.address()) > 0;
+    };
+    for (std::size_t one = 1; one <= nodes().size(); ++one) {
+        for (std::size_t other = 1; other < one; ++other) {
+            if (!names(at(one), at(other)) && !names(at(other), at(one))) {
+                world.cut(machine(one), machine(other));
+            }
+        }
+    }
+}
+
 test_node& test_cluster::add_dialling(const std::vector<std::size_t>& numbers) {
     test_node& added = add(options(node_id(nodes().size() + 1)));
     for (const std::size_t number : numbers) {

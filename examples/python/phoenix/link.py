@@ -18,7 +18,7 @@ import phoenix_generated as schema
 # vectors hold numpy.uint64, which arithmetic can round to a float. This stand-in makes it call VectorTable instead.
 schema.np = SimpleNamespace(ndarray=None)
 
-WIRE_VERSION = 19
+WIRE_VERSION = 20
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024

@@ -26,6 +26,10 @@ constexpr std::size_t spliced_backlog_max = 64UL * 1024;
 
 relay::relay(mesh_state& state) noexcept : state_(state), budget_(state.loop, spliced_bytes_a_turn) {}
 
+bool relay::is_full() const noexcept {
+    return splices_.size() >= state_.options.splices_max;
+}
+
 relay::offer relay::open(node_id first, node_id second) {
     PHOENIX_ASSERT(!is_full(), "the number of splices stays within its limit", splices_.size());
     const auto added = std::make_shared<splice>();

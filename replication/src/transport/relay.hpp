@@ -34,7 +34,6 @@ inline constexpr std::string_view relay_opening = "PHXRLY";
 
 class relay {
 public:
-    static constexpr std::size_t splices_max = 256;
     /// Two nodes use one splice, but their earlier ones may not have ended yet.
     static constexpr std::size_t splices_of_pair_max = 4;
 
@@ -51,7 +50,7 @@ public:
     relay(const relay&) = delete;
     relay& operator=(const relay&) = delete;
 
-    [[nodiscard]] bool is_full() const noexcept { return splices_.size() >= splices_max; }
+    [[nodiscard]] bool is_full() const noexcept;
 
     /// Begins a splice. It ends unless both nodes connect within session_options::connect_deadline. Precondition: not
     /// is_full().
@@ -81,7 +80,7 @@ private:
     [[nodiscard]] net::task<> until_idle(const splice* which);
 
     mesh_state& state_;
-    /// Oldest first; at most `splices_max`.
+    /// Oldest first; at most session_options::splices_max.
     std::list<std::shared_ptr<splice>> splices_;
     net::turn_budget budget_;
 };

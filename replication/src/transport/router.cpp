@@ -152,7 +152,7 @@ net::task<std::string> router::dial(member_ptr peer) {
 
 net::task<> router::keep_linked(member_ptr peer) {
     const session_options& options = state_.options;
-    // The first pause is the time for a direct connection, or for a late pong (session::is_silent).
+    // The first pause is the time for a direct connection.
     const net::nanoseconds first = options.ping_interval / 2 + net::nanoseconds(1);
     backoff pauses(state_.loop, first, std::max(first, options.longest_pause));
     while (!peer->is_removed) {
@@ -165,7 +165,9 @@ net::task<> router::keep_linked(member_ptr peer) {
                 pauses.reset();
             }
         }
-        co_await net::sleep_for(pauses.next());
+        const session* const quiet = state_.sessions.find(peer->node);
+        const net::nanoseconds grace = quiet != nullptr ? quiet->grace() : net::nanoseconds(0);
+        co_await net::sleep_for(std::max(pauses.next(), grace));
         // In a storm, links are late because nodes are overloaded. Detours would add to that load.
         const net::monotonic_time now = state_.loop.now();
         if (!peer->is_removed && lacks_link(peer->node) && now >= peer->busy_until &&
@@ -275,7 +277,8 @@ net::task<> router::open_detour(member_ptr peer, link_route route, digest256 tic
         socket.enqueue(ticket);
         frame_stream frames(make_transport(std::move(socket)), state_.who.frames);
         const bool is_dialer = route.side == handshake::side::dialer;
-        const greeting met = co_await host_.open(frames, route, is_dialer ? peer->secret : 0);
+        const std::size_t secret = is_dialer ? peer->secret : 0;
+        const greeting met = co_await host_.open(frames, route, secret);
         if (is_dialer && met.refusal && met.refusal->reason() == close_reason::wrong_proof) {
             peer->secret = (peer->secret + 1) % (state_.who.secret_fallbacks.size() + 1);
         }

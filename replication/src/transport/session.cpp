@@ -141,7 +141,7 @@ void session::end(const session_closed& why) {
 
 bool session::is_silent() const noexcept {
     return frames_.connection().received_bytes() == heard_bytes_ &&
-           loop_.now() - heard_ - options_.ping_interval / 4 - 4 * round_trip() >= options_.ping_interval;
+           loop_.now() - heard_ - grace() >= options_.ping_interval;
 }
 
 session::traffic session::own_traffic() const noexcept {
@@ -186,7 +186,7 @@ net::task<> session::move_input() {
 void session::close_relayed_connection() noexcept {
     // The peer may not have read all of it yet, and a reset would make the relay drop the rest.
     if (other_ && next_output_ == nullptr && output_ == &frames_.connection() &&
-        loop_.now() - *moved_at_ >= options_.silence_max) {
+        loop_.now() - moved_at_ >= options_.silence_max) {
         relayed_ = {other_->connection().received_bytes(), other_->connection().sent_bytes()};
         other_.reset();
     }

@@ -123,8 +123,6 @@ public:
     /// Continues on a direct connection, whose handshake has named this session. Precondition: relay() is not 0.
     void move_to(frame_stream direct, link_route route);
 
-    [[nodiscard]] bool has_moved() const noexcept { return moved_at_.has_value(); }
-
     /// Queues a frame. Does nothing if the session is ending.
     void send(codec::frame frame);
 
@@ -196,8 +194,12 @@ public:
     /// True while bulk frames wait for the peer to read earlier ones.
     [[nodiscard]] bool is_throttled() const noexcept { return is_throttled_; }
 
-    /// True if nothing has arrived for a ping interval, a quarter of another, and four round trips. A healthy peer has
-    /// answered a ping by then.
+    /// The time within which a healthy peer answers a ping.
+    [[nodiscard]] net::nanoseconds grace() const noexcept {
+        return options_.ping_interval / 4 + 4 * round_trip();
+    }
+
+    /// True if nothing has arrived for a ping interval and grace().
     [[nodiscard]] bool is_silent() const noexcept;
 
     /// True if the kernel has not taken all frames yet.
@@ -255,8 +257,8 @@ private:
     bool reads_from_relay_ = route_.relay != 0;
     /// Set by move_to().
     net::event has_direct_;
-    /// The time of the latest step of the move; empty before move_to().
-    std::optional<net::monotonic_time> moved_at_;
+    /// The time of the latest step of the move.
+    net::monotonic_time moved_at_{};
     /// The traffic of the relayed connection, once that is closed.
     traffic relayed_;
 

@@ -82,16 +82,14 @@ std::optional<handshake_refused> session_table::check(const crdt::replica_id& pe
     if (present == nullptr || (is_relayed ? present->is_silent() : present->relay() != 0)) {
         return std::nullopt;
     }
-    const bool is_detour = is_relayed && present->relay() == 0;
-    if (is_detour && side == handshake::side::acceptor) {
-        // The direct link may have failed in one direction only.
-        return std::nullopt;
-    }
-    // The rule of the lower id is only for seed addresses, and must not undo a move.
-    const bool is_redundant = is_detour || (!is_relayed && (route.expected != 0 || present->has_moved()));
-    if (side == handshake::side::dialer && (present->side() == handshake::side::dialer || is_redundant)) {
+    if (side == handshake::side::dialer) {
+        // A new connection would end the calls on a session that works.
         return handshake_refused(close_reason::replaced,
                                  fmt::format("node {} already has a session with node {}", self_, peer.node));
+    }
+    if (is_relayed && present->relay() == 0) {
+        // The direct link may have failed in one direction only.
+        return std::nullopt;
     }
     if (is_dialled_by_lower(present->side(), self_, peer.node) &&
         !is_dialled_by_lower(side, self_, peer.node)) {

@@ -5,9 +5,9 @@
 //   sessions.insert(opened);
 //   co_await sessions.until_missing(peer);           // until that session has ended
 //
-// If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. A node that
-// dials the same process at two addresses refuses the second connection itself. So if a second handshake from the same
-// dialer succeeds, the dialer must have lost the first connection, and the acceptor keeps the new one. If several
+// A dialer refuses a connection to a process with which it has a session already. If two nodes dial each other at the
+// same moment, both sides keep the connection that the node with the lower id dialled. If a second handshake from the
+// same dialer succeeds, the dialer must have lost the first connection, and the acceptor keeps the new one. If several
 // processes have the same node id, each of them has a session of its own.
 //
 // A direct connection takes the place of a relayed session. A relayed connection replaces only a session that its dialer

@@ -29,6 +29,10 @@ constexpr std::uint32_t node_count = 4;
 /// Four nodes, with a counter on two of them: `first` and `second`. A `bystander` has no copy of its shard.
 struct counter_lab : testing::state_lab<worker> {
     explicit counter_lab(home chosen) : state_lab(node_count), where(chosen) {
+        for (replication::testing::test_node& each : nodes()) {
+            each.options.tuning.session.splices_max =
+                0; // so that two replicas can be cut off from each other alone
+        }
         for (node_id id = 1; id <= node_count; ++id) {
             spaces[id] = &node(id).open_keyspace({.name = "stock", .shards = 2, .factor = 2});
             adders.emplace(id, spaces[id]->define<counter, int>(

@@ -498,6 +498,8 @@ BOOST_AUTO_TEST_CASE(a_replacement_node_restores_the_replication_factor) {
 
 BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_has_loaded) {
     placement_lab here(2, 1);
+    // A relay would let the new holder load.
+    here.at(1).options.tuning.session.splices_max = here.at(2).options.tuning.session.splices_max = 0;
     here.settle_shards();
     here.fill();
     const std::string key = here.key_held_by({3}, {1, 2, 3});

@@ -257,7 +257,9 @@ BOOST_AUTO_TEST_CASE(an_unreachable_ipv6_address_is_not_reported_missing_if_the_
 BOOST_AUTO_TEST_CASE(addresses_are_added_and_removed_while_a_node_runs) {
     test_cluster here;
     const test_node& one = here.add(here.options(1));
-    const test_node& two = here.add(here.options(2));
+    test_node& two = here.add(here.options(2));
+    // Otherwise, node 1 would go on dialling it as a member.
+    two.options.address = "";
     here.world.run_for(1s);
     BOOST_TEST(one.links() == 0U);
     BOOST_TEST(one->admin().dial("10.0.0.2:7000"));

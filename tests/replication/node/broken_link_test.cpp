@@ -35,7 +35,7 @@ using timed_names = crdt::expiring<names>;
 /// The timeout of each request. It is too short to wait for a new link.
 constexpr net::nanoseconds request_time = 1s;
 /// The time for work that nodes do in the background.
-constexpr net::nanoseconds background_time = 10s;
+constexpr net::nanoseconds background_time = 20s;
 /// The number of keys and agents, so that each node is a replica or the owner of some.
 constexpr int spread = 16;
 constexpr rpc_method<std::string, std::uint64_t> identify{"identify"};
@@ -235,7 +235,8 @@ private:
 
     void use_lock() {
         const auto take = [this](node_id on) {
-            return spawn(at(on), at(on)->open_kv("locks").with_lock("lock", round_, 3s, hold_briefly, request_time));
+            return spawn(at(on),
+                         at(on)->open_kv("locks").with_lock("lock", round_, 3s, hold_briefly, request_time));
         };
         for (const pending<result<>>& each : {take(from_), take(to_)}) {
             BOOST_TEST(to_string(await(each)) == "ok");
@@ -251,9 +252,12 @@ private:
         await([&] { return room.entries().empty(); }, request_time);
 
         std::string heard;
-        const subscription reading = receiver().channels().subscribe(
-            topic_kind::channel, round_, [&](const channel_message& message) { heard.append(message.payload); });
-        await([&] { return sender().channels().subscribers(topic_kind::channel, round_) == 1; }, request_time);
+        const subscription reading =
+            receiver().channels().subscribe(topic_kind::channel, round_, [&](const channel_message& message) {
+                heard.append(message.payload);
+            });
+        await([&] { return sender().channels().subscribers(topic_kind::channel, round_) == 1; },
+              request_time);
         BOOST_TEST(sender().channels().publish(round_, "tea") == 1U);
         await([&] { return heard == "tea"; }, request_time);
     }
@@ -301,6 +305,7 @@ private:
             return unstable::objects(*each).read<names>(key).contains("tea");
         };
         BOOST_TEST(!has_tea(at(to_)));
+        world.run_for(1500ms); // a comparison leaves out objects that have just changed
         BOOST_TEST(receiver().admin().repair_now(from_));
         await_on_all(has_tea);
         demand(to_, receiver().admin().request_full_sync(from_));
@@ -349,8 +354,10 @@ BOOST_AUTO_TEST_CASE(everything_works_across_a_cut_link) {
 }
 
 BOOST_AUTO_TEST_CASE(everything_works_across_a_link_that_is_cut_in_one_direction) {
-    expect_nothing_broken(3, [](full_cluster& here) { here.world.cut_one_way(here.machine(1), here.machine(2)); });
-    expect_nothing_broken(3, [](full_cluster& here) { here.world.cut_one_way(here.machine(2), here.machine(1)); });
+    expect_nothing_broken(
+        3, [](full_cluster& here) { here.world.cut_one_way(here.machine(1), here.machine(2)); });
+    expect_nothing_broken(
+        3, [](full_cluster& here) { here.world.cut_one_way(here.machine(2), here.machine(1)); });
 }
 
 BOOST_AUTO_TEST_CASE(everything_works_on_a_node_that_has_only_one_of_its_four_links) {

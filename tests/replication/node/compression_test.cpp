@@ -107,23 +107,23 @@ BOOST_AUTO_TEST_CASE(the_automatic_compression_shortens_the_start_of_a_node_on_a
 }
 
 BOOST_AUTO_TEST_CASE(on_a_fast_network_the_size_of_a_batch_does_not_reveal_similar_values) {
+    const std::string right = "Zq7kW2xbN9vHs4LpT6mYc1RfD8gJe3Ua";
+    const std::string wrong = "o5XiB0nKtE7wQz2MhV9yAr4SdG1lPu6C";
     // Returns the bytes that a node sends for `guess`, directly after it has sent a secret.
-    const auto bytes_for = [](link_compression compression, const std::string& guess) {
+    const auto bytes_for = [&](link_compression compression, const std::string& guess) {
         testing::test_cluster lab;
         node_options options = testing::test_cluster::options(1);
         options.links.compression = compression;
         testing::test_node& one = lab.add(options);
         lab.add(testing::test_cluster::options(2, {"10.0.0.1:7000"}));
         lab.world.run_for(2500ms);
-        one->open<texts>("a").update([](auto set) { set.add(std::string(32, 's')); });
+        one->open<texts>("a").update([&](auto set) { set.add(right); });
         lab.world.run_for(1ms);
         const std::uint64_t before = one->status().links.at(0).sent_bytes;
         one->open<texts>("b").update([&](auto set) { set.add(guess); });
         lab.world.run_for(1ms);
         return one->status().links.at(0).sent_bytes - before;
     };
-    const std::string right(32, 's');
-    const std::string wrong(32, 'w');
     BOOST_TEST(bytes_for(link_compression::none, right) == bytes_for(link_compression::none, wrong));
     BOOST_TEST(bytes_for(link_compression::automatic, right) ==
                bytes_for(link_compression::automatic, wrong));

@@ -184,7 +184,8 @@ BOOST_AUTO_TEST_CASE(one_peer_stands_in_for_a_silent_origin_until_it_speaks_agai
         return lab.counters(2).batches_sent + lab.counters(3).batches_sent + lab.counters(4).batches_sent;
     };
     lab.world.clog(lab[1].machine(), lab[5].machine());
-    BOOST_TEST(lab.load(2s, 50ms) < 100);
+    // After a longer silence, a relay would take over.
+    BOOST_TEST(lab.load(1s, 50ms) < 100);
     BOOST_TEST(forwarded() == lab.writes);
     lab.world.unclog(lab[1].machine(), lab[5].machine());
     lab.load(1s, 50ms);

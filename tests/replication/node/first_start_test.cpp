@@ -111,6 +111,7 @@ BOOST_FIXTURE_TEST_CASE(empty_nodes_do_not_vouch_for_a_distant_node_that_is_down
         add_naming(each);
     }
     const test_node& last = add_naming({6}, "/");
+    cut_unnamed_links();
     BOOST_TEST_REQUIRE(all_open_within(4s));
     count_hit(last);
     world.run_for(3s);

@@ -148,6 +148,7 @@ BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_los
     sync_lab lab([](node_options& options) {
         options.directory = "/";
         options.tuning.durability.journal.segment_bytes = 65'536;
+        options.tuning.session.splices_max = 0; // a detour would replace the clogged link
     });
     const pending_sync pending = lab.start_and_reach_middle();
     lab.world.clog(lab[2].machine(), lab[1].machine());

@@ -50,6 +50,7 @@ public:
             made.tuning.durability.journal.sync_interval = 1h;
             made.tuning.durability.snapshot_after_bytes = 65'536;
         }
+        cut_unnamed_links();
         world.run_for(12s);
     }
 
@@ -238,7 +239,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
     BOOST_TEST(lab.hits(3) == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_relayed) {
+BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_it_has_a_link_again) {
     levels_lab lab({.is_line = true});
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     const write_mark mark = lab[1]->mark();
@@ -331,17 +332,17 @@ BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
     BOOST_TEST(is_met(lab.read(3, consistency_level::majority)));
 }
 
-BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
+BOOST_AUTO_TEST_CASE(levels_reach_across_one_relay_and_name_the_members_beyond) {
     levels_lab lab({.count = 5, .is_line = true});
-    lab.world.clog(lab.machine(3), lab.machine(2));
     BOOST_TEST(lab.write(5, consistency_level::majority) ==
                "level met: acknowledged by 3, 4, 5; missing 1, 2");
     BOOST_TEST(lab.read(1, consistency_level::majority) ==
-               "level not met: acknowledged by 1, 2; missing 3, 4, 5");
-    BOOST_TEST(lab.hits(1) == 0U);
-    lab.world.unclog(lab.machine(3), lab.machine(2));
-    BOOST_TEST(lab.read(1, consistency_level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
+               "level met: acknowledged by 1, 2, 3; missing 4, 5");
     BOOST_TEST(lab.hits(1) == 1U);
+    BOOST_TEST(is_met(lab.write(3, consistency_level::all)));
+    BOOST_TEST(lab.write(1, consistency_level::all) ==
+               "level not met: acknowledged by 1, 2, 3; missing 4, 5");
+    BOOST_TEST(lab.hits(5) == 3U);
     lab.world.cut(lab.machine(2), lab.machine(3));
     BOOST_TEST(lab.read(1, consistency_level::majority) ==
                "level not met: acknowledged by 1, 2; missing 3, 4, 5");

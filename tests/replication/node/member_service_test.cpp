@@ -424,6 +424,7 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     lab here;
     here.bootstrap({memory});
     // The newcomer is cut off before its link to the leader opens, so it has no vote yet.
+    here.world.pause(here.machine(1), 2s);
     const test_node& leaving = here.add_host(disk, &here[1]);
     here.await([&] { return listed_by(here[1]).size() == 3; });
     here.partition({3});
@@ -432,8 +433,8 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     BOOST_TEST_REQUIRE(list_of(here[1]).status().voters == ids{1});
 
     here.world.stall_disk(here.machine(1), 8s);
-    const auto removal = here.spawn(
-        here[1], here[1]->admin().remove_member(3, departure::with_loss, 20s, removal_mode::forced));
+    const auto removal =
+        here.spawn(here[1], list_of(here[1]).remove(3, departure::with_loss, 20s, removal_mode::forced));
     here.world.run_for(100ms);
     here.heal();
     BOOST_TEST(here.await(removal).is_ok());

@@ -23,14 +23,19 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// For each node from 1 on, the nodes that it dials.
+/// For each node from 1 on, the nodes that it dials. No other nodes can reach each other.
 using dial_lists = std::vector<std::vector<std::size_t>>;
 
 const dial_lists pair_of_nodes{{2}, {1}};
+const dial_lists star_of_four{{2}, {}, {2}, {2}};
 const dial_lists chain_of_five{{2}, {1, 3}, {2, 4}, {3, 5}, {4}};
 const dial_lists tree_of_seven{{2, 3}, {1, 4, 5}, {1, 6, 7}, {2}, {2}, {3}, {3}};
 /// Node 4 is three hops from node 1, over node 3 and over node 5.
 const dial_lists ring_of_six{{2}, {3}, {4}, {5}, {6}, {1}};
+
+void refuse_to_relay(node_options& options) {
+    options.tuning.session.splices_max = 0;
+}
 
 class partial_mesh : public test_cluster {
 public:
@@ -41,7 +46,8 @@ public:
                 adjust(added.options);
             }
         }
-        world.run_for(3s);
+        cut_unnamed_links();
+        world.run_for(5s);
     }
 
     void count(node_id id, const std::string& key = "hits") const {
@@ -83,7 +89,7 @@ public:
 // --- Forwarding.
 
 BOOST_AUTO_TEST_CASE(each_node_of_a_ring_gets_each_batch_only_once) {
-    partial_mesh lab(ring_of_six);
+    partial_mesh lab(ring_of_six, refuse_to_relay);
     lab.deliver(1, 4);
     BOOST_TEST(lab.total(&delta_counters::batches_sent) == 5U);
     lab.deliver(1, 4);
@@ -97,7 +103,7 @@ BOOST_AUTO_TEST_CASE(each_node_of_a_ring_gets_each_batch_only_once) {
 BOOST_AUTO_TEST_CASE(another_source_takes_over_after_one_delay_if_the_first_path_stalls) {
     int delayed = 0;
     for (const node_id stalled : {2U, 6U}) {
-        partial_mesh lab(ring_of_six);
+        partial_mesh lab(ring_of_six, refuse_to_relay);
         lab.deliver(1, 4);
         lab.world.pause(lab.machine(stalled), 2s);
         const net::nanoseconds first = lab.deliver(1, 4);
@@ -109,7 +115,7 @@ BOOST_AUTO_TEST_CASE(another_source_takes_over_after_one_delay_if_the_first_path
 }
 
 BOOST_AUTO_TEST_CASE(a_stream_of_batches_over_two_equally_fast_paths_keeps_its_source) {
-    partial_mesh lab(ring_of_six);
+    partial_mesh lab(ring_of_six, refuse_to_relay);
     for (std::uint64_t written = 1; written <= 1500; ++written) {
         lab.count(1);
         lab.world.run_for(100us);
@@ -143,26 +149,28 @@ BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_ag
     lab.world.start(lab.machine(1));
     lab.await([&] { return lab[1].is_running() && !lab[1]->is_loading(); }, 1s);
     BOOST_TEST(lab.hits(1) == 2U);
-    lab.world.run_for(1s);
+    lab.world.run_for(5s);
     BOOST_TEST(lab.hits(4) == 2U);
-    BOOST_TEST(lab[4]->admin().lag().has_converged(), to_string(lab[4]->admin().lag()));
+    BOOST_TEST(lab[1]->admin().lag().has_converged(), to_string(lab[1]->admin().lag()));
 }
 
-BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
+BOOST_AUTO_TEST_CASE(levels_count_the_leaves_of_a_tree_that_one_relay_reaches) {
     partial_mesh lab(tree_of_seven);
-    const auto write = [&](const consistency_level& wanted) {
-        lab.count(4);
-        return lab.outcome(4, lab[4]->until_acknowledged(lab[4]->mark(), call_options(wanted, 200ms)));
+    const auto write = [&](node_id id, const consistency_level& wanted) {
+        lab.count(id);
+        return lab.outcome(id, lab[id]->until_acknowledged(lab[id]->mark(), call_options(wanted, 200ms)));
     };
-    BOOST_TEST(write(consistency_level::all).starts_with("level met"));
-    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(call_options(consistency_level::all, 200ms)))
-                   .starts_with("level met"));
+    BOOST_TEST(write(1, consistency_level::all).starts_with("level met"));
+    BOOST_TEST(write(4, consistency_level::all) ==
+               "level not met: acknowledged by 1, 2, 4, 5; missing 3, 6, 7");
+    BOOST_TEST(lab.hits(7) == 2U);
     lab.world.cut(lab.machine(3), lab.machine(7));
-    BOOST_TEST(write(consistency_level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
-    BOOST_TEST(write(consistency_level::majority).starts_with("level met"));
+    BOOST_TEST(write(1, consistency_level::all) ==
+               "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
+    BOOST_TEST(write(1, consistency_level::majority).starts_with("level met"));
 }
 
-BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has_it) {
+BOOST_AUTO_TEST_CASE(a_removal_reaches_the_far_end_of_a_chain_after_an_absence) {
     partial_mesh lab(chain_of_five);
     auto names = lab[1]->open<crdt::or_set<std::string>>("names");
     names.update([](auto set) { set.add("ann"); });
@@ -170,18 +178,20 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
     lab.world.cut(lab.machine(4), lab.machine(5));
     names.remove();
     lab.world.run_for(15s);
-    BOOST_TEST(unstable::objects(*lab[1]).size() == 1U);
-    BOOST_TEST(lab[1]->status().gc.blocked_by == 5U);
+    BOOST_TEST(unstable::objects(*lab[3]).size() == 1U);
+    BOOST_TEST(lab[3]->status().gc.blocked_by == 5U);
     lab.world.heal(lab.machine(4), lab.machine(5));
-    BOOST_TEST(lab.world.run_until(
-        [&] { return unstable::objects(*lab[1]).size() + unstable::objects(*lab[5]).size() == 0; }, 30s));
+    lab.await([&] { return unstable::objects(*lab[3]).size() == 0; }, 30s);
+    for (const test_node& each : lab.nodes()) {
+        BOOST_TEST(!each->open<crdt::or_set<std::string>>("names")->contains("ann"));
+    }
 }
 
 // --- Lag.
 
 BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_oldest) {
-    partial_mesh lab(chain_of_five);
-    lab.world.clog(lab.machine(4), lab.machine(5));
+    partial_mesh lab(star_of_four, refuse_to_relay);
+    lab.world.clog(lab.machine(2), lab.machine(4));
     lab[1]->batch([&] {
         lab.count(1, "a");
         lab.count(1, "b");
@@ -192,16 +202,15 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
         lab.count(3, key);
     }
     lab.world.run_for(2450ms);
-    BOOST_TEST(to_string(lab[1]->admin().lag()) == "3 of 4 other members have everything that node 1 has\n"
-                                                   "node 2 is up to date\n"
-                                                   "node 3 is up to date (no direct link)\n"
-                                                   "node 4 is up to date (no direct link)\n"
-                                                   "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
-    BOOST_TEST(lab[4]->status().peers.back().lag.changes == 5U);
-    BOOST_TEST(!lab[1]->admin().lag().has_converged());
-    lab.world.unclog(lab.machine(4), lab.machine(5));
+    BOOST_TEST(to_string(lab[2]->admin().lag()) == "2 of 3 other members have everything that node 2 has\n"
+                                                   "node 1 is up to date\n"
+                                                   "node 3 is up to date\n"
+                                                   "node 4 is 5 changes and 3.4 s behind\n");
+    BOOST_TEST(lab[2]->status().peers.back().lag.changes == 5U);
+    BOOST_TEST(!lab[2]->admin().lag().has_converged());
+    lab.world.unclog(lab.machine(2), lab.machine(4));
     lab.world.run_for(1s);
-    BOOST_TEST(lab[1]->admin().lag().has_converged());
+    BOOST_TEST(lab[2]->admin().lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
@@ -225,8 +234,8 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
 BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
     partial_mesh lab({{2, 3}, {1, 3}, {1, 2}});
     lab.deliver(3, 1);
-    // Node 2 hears of node 3 for longer than node 1 does, and relays this.
     testing::cut(*lab[1], 3);
+    lab.world.run_for(1s);
     lab.deliver(3, 1);
     BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 is up to date (no direct link)");
     lab.world.kill(lab.machine(3));
@@ -246,25 +255,25 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
 
 // cloudnative-pg issue 2003 and tarantool issue 2976: an idle cluster showed a lag.
 BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_member_is_down) {
-    partial_mesh lab(chain_of_five);
-    lab.deliver(3, 5);
-    lab.world.kill(lab.machine(5));
-    lab.world.jump_clock(lab.machine(4), 1h);
+    partial_mesh lab(star_of_four);
+    lab.deliver(1, 4);
+    lab.world.kill(lab.machine(4));
+    lab.world.jump_clock(lab.machine(3), 1h);
     lab.world.run_for(90s);
-    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(2)) == "node 4 is up to date (no direct link)");
-    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(3)) == "node 5 may be behind (unreachable)");
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 is up to date (no direct link)");
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(2)) == "node 4 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->admin().lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
-    // Node 6 is a second peer of node 1. When its link ends, node 1 retires the absent node 5, but node 2 does not.
-    partial_mesh lab({{2}, {3}, {4}, {5}, {}, {1}});
-    lab.deliver(3, 5);
-    lab.world.cut(lab.machine(4), lab.machine(5));
+    // When its link to node 3 ends, node 2 retires the absent node 4, but node 1 does not.
+    partial_mesh lab(star_of_four);
+    lab.deliver(3, 4);
+    lab.world.cut(lab.machine(2), lab.machine(4));
     lab.world.run_for(70s);
-    BOOST_TEST_REQUIRE(lab.world.reset_connection(lab.machine(1), lab.machine(6)));
+    BOOST_TEST_REQUIRE(lab.world.reset_connection(lab.machine(2), lab.machine(3)));
     lab.world.run_for(1s);
-    lab.world.heal(lab.machine(4), lab.machine(5));
+    lab.world.heal(lab.machine(2), lab.machine(4));
     lab.world.run_for(30s);
     BOOST_TEST(lab[1]->admin().lag().has_converged(), to_string(lab[1]->admin().lag()));
 }

@@ -132,8 +132,12 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_joins_one_of_two_twin_clusters_and_st
     both.options.peers = here.addresses_from(is_ours ? 4 : 1);
     here.restart(both);
     here.world.run_for(30s);
-    BOOST_TEST(readiness_text(both).find("correct the peers' addresses") != std::string::npos,
-               readiness_text(both));
+    // It still knows the addresses of its own members.
+    BOOST_TEST(both.links() == 3U);
+    BOOST_TEST(holds(both, is_ours ? "ours" : "theirs"));
+    BOOST_TEST(!holds(both, is_ours ? "theirs" : "ours"));
+    BOOST_TEST(both->status().targets.at(0).failure.find("correct the peers' addresses") !=
+               std::string::npos);
     both.options.peers = here.addresses_from(is_ours ? 1 : 4);
     here.restart(both);
     here.world.run_for(30s);

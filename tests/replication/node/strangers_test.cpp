@@ -243,6 +243,9 @@ net::task<> half_open(node_lab& here, node_log& log) {
 
 net::task<> slow_reader(node_lab& here, node_log&) {
     node_options first = impatient_node(1);
+    // Node 2 must have no other way than through `between`.
+    first.address = "";
+    first.tuning.session.splices_max = 0;
     first.tuning.session.stream.send_buffer_bytes = 4096;
     first.tuning.delta.frames.frame_bytes_max = 128U * 1024;
     first.tuning.delta.window_bytes = 256UL * 1024;
@@ -252,10 +255,12 @@ net::task<> slow_reader(node_lab& here, node_log&) {
     relay between(here.loop(), *a->local_endpoint());
     node_options options = impatient_node(2);
     options.peers = {between.address()};
+    options.address = "";
     options.tuning.delta = first.tuning.delta;
     loopback_node& b = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {a.address()};
+    third.address = "";
     third.tuning.delta = first.tuning.delta;
     loopback_node& c = here.start(third);
     here.expect("linked", [&] { return a.links() == 2 && b.links() == 1; });

@@ -314,7 +314,7 @@ BOOST_AUTO_TEST_CASE(an_older_peer_is_told_to_upgrade) {
     handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
     const auto is_clear = [](const handshake_refused& refusal) {
         return refusal.reason() == close_reason::wire_version &&
-               std::string(refusal.what()).find("expected version 19, found 1 to 4: upgrade node 1") !=
+               std::string(refusal.what()).find("expected version 20, found 1 to 4: upgrade node 1") !=
                    std::string::npos;
     };
     BOOST_CHECK_EXCEPTION((void)acceptor.receive(codec::encode(older)), handshake_refused, is_clear);

@@ -597,10 +597,13 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
     // Node 2 reaches node 1 only through the relay, which leads it to itself or to node 3 for a second.
     for (const char* const wrong : {"10.0.0.2:7000", "10.0.0.3:7000"}) {
         tls_lab here;
-        here.add(here.certified(1));
+        here.add(here.certified(1)).options.address = "";
         test_node& two = here.add(here.certified(2));
         two.options.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
-        here.add(here.certified(3)).options.peers = {};
+        two.options.address = "";
+        test_node& three = here.add(here.certified(3));
+        three.options.peers = {};
+        three.options.address = "";
         net::endpoint target = first_node();
         net::sim::node& relay =
             here.world.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });

@@ -68,8 +68,7 @@ def check_cut_and_killed(cluster, operator, is_short):
     within(20, lambda: health_of(one)["tolerated_failures"] == 1, "three voters to tolerate a failure")
 
     set_link(one, "DOWN", two)
-    operator.sees(three, DEGRADED, "degraded: node 1 has no link to node 2")
-    operator.sees(one, DEGRADED, "degraded: node 2 is unreachable from node 1")
+    operator.sees(three, DEGRADED, "degraded: node 1 reaches node 2 only through node 3")
     operator.is_told(three, 1, "no other relay would be left between nodes 1 and 2")
     set_link(one, "DOWN", three)
     operator.sees(one, DOWN, "down: node 1 is cut off from nodes 2, 3")

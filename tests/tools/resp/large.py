@@ -88,7 +88,7 @@ def judge_large(given, random):
         expect_contents(first, contents)
         with last.client() as client:
             client("PHOENIX.REPAIR")
-        within(60, lambda: [row["keys"] for row in last.status()["compared"]] == ["equal"], "equal hashes")
+        within(60, lambda: [row["keys"] for row in last.status()["compared"]] == ["equal"] * 2, "equal hashes")
 
 
 if __name__ == "__main__":

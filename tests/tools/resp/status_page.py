@@ -57,7 +57,7 @@ def check_partition(browser, peers, screenshot):
     ask(one, "SET", "p:private-key", "private-value")
 
     ask(three, "PHOENIX.LINK", "DOWN", 1)
-    until_shown(browser, links={"1-2": "ok", "1-3": "missing", "2-3": "unknown"})
+    until_shown(browser, links={"1-2": "ok", "1-3": "relayed", "2-3": "ok"})
     ask(three, "PHOENIX.LINK", "DOWN", 2)
     shown = until_shown(browser, level="! Degraded", margin="0 nodes may still fail", shards=[0, SHARDS, 0],
                         links={"1-2": "ok", "1-3": "missing", "2-3": "missing"}, has_leader=True)

@@ -27,6 +27,8 @@ replication::node_options node_with(phoenix::node_id id, std::string secret, con
     options.cluster = "phoenix-bench";
     options.secret = std::move(secret);
     // The output states the protection, so the link must not fall back to a weaker one.
+    // A relay would hide a blocked port, and the figures would be those of another path.
+    options.tuning.session.splices_max = 0;
     options.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
                                                                 : replication::frame_authentication::off;
     if (wanted.links.uses_tls) {

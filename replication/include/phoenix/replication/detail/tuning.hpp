@@ -21,6 +21,9 @@ struct session_tuning {
     std::size_t unauthenticated_max = 128;
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
+    /// Maximum number of links between other members that this node relays.
+    std::size_t splices_max = 256;
+
     /// Time limit for connecting to a peer.
     net::nanoseconds connect_deadline = std::chrono::seconds(5);
 
