@@ -68,6 +68,9 @@ struct frame_lie {
                       "closing_report.state", "closing_report.has_more"});
     }
 
+    /// True if a new node would adopt a wrong id of its cluster.
+    [[nodiscard]] bool forges_origin() const { return field == "hello.foundings.id"; }
+
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.
     [[nodiscard]] bool misleads_raft() const {
         constexpr std::string_view prefix = "raft_steps.";
@@ -157,7 +160,8 @@ std::vector<std::byte> frame_bugs::alter(const std::string& kind, std::span<cons
         const std::uint64_t right = fields.get(chosen);
         const frame_lie lie{original,   fields, found.field,
                             chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
-        if (lie.wrong != right && !lie.forges_content() && !lie.forges_removal() && !lie.misleads_raft()) {
+        if (lie.wrong != right && !lie.forges_content() && !lie.forges_removal() ||
+            lie.forges_origin() && !lie.misleads_raft()) {
             record(kind, found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
             fields.set(chosen, lie.wrong);
             return fields.encode();

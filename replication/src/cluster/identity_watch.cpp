@@ -53,7 +53,7 @@ net::monotonic_time identity_watch::renewal_due() const noexcept {
     if (is_fenced_ && !is_linked_) {
         return net::no_deadline;
     }
-    // Relays can delay a sign of life by another interval.
+    // A sign of life comes by way of a common peer, which can delay it by another interval.
     const net::monotonic_time missed =
         net::later(net::later(silent_since_, repeat_interval_), repeat_interval_);
     return is_fenced_ ? net::later(missed, patience_ / 2) : net::later(silent_since_, patience_);

@@ -60,7 +60,7 @@ private:
     bool is_fenced_ = false;
     bool is_linked_ = false;
     net::monotonic_time silent_since_{};
-    /// The wait for a first sign of life. It doubles while renewals follow each other, since a distant rival shows
+    /// The wait for a first sign of life. It doubles while renewals follow each other, since a rival shows
     /// none until it has loaded, and each renewal interrupts its loading.
     net::nanoseconds patience_ = patience_min;
     /// The number of disputes of this incarnation, and the peer of the last one of any incarnation.

@@ -79,8 +79,8 @@ public:
     [[nodiscard]] bool is_banned(node_id node) const noexcept;
 
     /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
-    /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
-    /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
+    /// all count. Otherwise, a node that no other node names as a peer may only have passed through. Such nodes count only
+    /// if fewer than three nodes are named, since they are then needed to tell a majority from a minority.
     [[nodiscard]] const std::vector<node_id>& electorate() const;
 
     /// True if a majority remains without the members in `absent`, which must be ascending.

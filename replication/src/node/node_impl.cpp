@@ -1130,6 +1130,7 @@ void node_impl::update_routes() {
         }
     }
     mesh_.set_members(addresses);
+    targets_.reset();
 }
 
 void node_impl::set_source(member_source& source) {

@@ -20,8 +20,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Longest interval at which an address is dialled again if it led to this node itself, or to a node that is also
-/// reached in another way. Whenever a different node answers, the interval restarts at `first_recheck`, or at
+/// Longest interval at which an address is dialled again if it led to this node itself, or to a node that has not
+/// announced it. Whenever a different node answers, the interval restarts at `first_recheck`, or at
 /// `first_pause` if the node that answered before is missing. A node with more than 16 links waits up to 5 times
 /// this interval longer if the peer has answered at no other address.
 constexpr net::nanoseconds recheck_interval = std::chrono::minutes(1);
@@ -143,14 +143,17 @@ bool dialer::is_linked() const noexcept {
 }
 
 net::task<> dialer::while_linked(net::nanoseconds recheck) {
-    co_await sessions_.while_only_route(peer_, address_text_);
+    sessions_.note_address(peer_, address_text_);
     const bool is_missing = co_await until_missing(recheck);
     const bool is_doubtful = recheck < first_recheck || sessions_.has_several_addresses(peer_.node);
     if (!is_missing && !is_doubtful && are_many_links(sessions_.peers())) {
-        // Half of the addresses in a full mesh are checked, at a handshake each. These must not all come at once.
+        // Each check costs a handshake. These must not all come at once.
         const net::nanoseconds delay =
             recheck_interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
         [[maybe_unused]] const bool has_ended = co_await until_missing(delay);
+    }
+    while (sessions_.has_direct(peer_) && is_named(sessions_.announced(peer_.node))) {
+        co_await sessions_.until_changed(peer_.node);
     }
 }
 

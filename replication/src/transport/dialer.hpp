@@ -5,8 +5,8 @@
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
 // ended. A connection may have been misdirected, and another node may take over the address. So the dialer also redials
-// at growing intervals if the address led to the dialling node itself, or to a node that is also reached in another
-// way. Use only on the loop's thread.
+// at growing intervals if the address led to the dialling node itself, or to a node that has not announced it as
+// its own. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -80,8 +80,13 @@ private:
     void apply(const dial_result& result);
     void log(const dial_result& result);
     [[nodiscard]] bool is_linked() const noexcept;
-    /// Waits until the session with the peer ends. Once the peer is also reached in another way, waits at most
-    /// `recheck`, since this address may belong to a different node. A node with many links may wait longer.
+
+    [[nodiscard]] bool is_named(const std::string& address) const noexcept {
+        return address == address_text_ || address == name_;
+    }
+
+    /// Waits until the session with the peer ends. Unless the peer has announced this address, waits at most `recheck`,
+    /// since the address may belong to a different node. A node with many links may wait longer.
     [[nodiscard]] net::task<> while_linked(net::nanoseconds recheck);
     /// Returns false if the peer is still linked, or its link still cut, after `timeout`.
     [[nodiscard]] net::task<bool> until_missing(net::nanoseconds timeout);

@@ -32,6 +32,10 @@ constexpr std::size_t probes_max = 8;
     return net::message_of(std::current_exception());
 }
 
+[[nodiscard]] bool is_at(const target_status& target, const std::string& address) noexcept {
+    return !address.empty() && (target.address == address || target.name == address);
+}
+
 } // namespace
 
 void router::set_members(const std::map<node_id, std::string>& addresses) {
@@ -39,18 +43,16 @@ void router::set_members(const std::map<node_id, std::string>& addresses) {
         each.second->is_removed = !addresses.contains(each.first);
         if (each.second->is_removed) {
             relay_.close(each.first);
+            state_.sessions.set_announced(each.first, "");
             state_.sessions.notify(each.first);
         }
         return each.second->is_removed;
     });
     for (const auto& [node, address] : addresses) {
-        member_ptr& known = members_[node];
-        if (known == nullptr) {
-            known = std::make_shared<member>(member{.node = node, .address = address});
+        state_.sessions.set_announced(node, address);
+        if (member_ptr& known = members_[node]; known == nullptr) {
+            known = std::make_shared<member>(member{.node = node});
             follow(known);
-        } else if (known->address != address) {
-            known->address = address;
-            state_.sessions.notify(node);
         }
     }
 }
@@ -58,11 +60,10 @@ void router::set_members(const std::map<node_id, std::string>& addresses) {
 void router::attribute(std::vector<target_status>& targets) const {
     for (target_status& each : targets) {
         for (auto known = members_.begin(); each.is_missing() && known != members_.end(); ++known) {
-            const auto& [node, peer] = *known;
+            const node_id node = known->first;
             const session* const link = state_.sessions.find(node);
-            const bool is_announced =
-                !peer->address.empty() && (peer->address == each.address || peer->address == each.name);
-            if (link != nullptr && link->relay() != 0 && (each.node == node || is_announced)) {
+            if (link != nullptr && link->relay() != 0 &&
+                (each.node == node || is_at(each, state_.sessions.announced(node)))) {
                 each.node = node;
                 each.is_linked = true;
                 each.failure.clear();
@@ -95,12 +96,13 @@ void router::follow(const member_ptr& added) {
 
 net::task<> router::keep_direct(member_ptr peer) {
     const session_options& options = state_.options;
+    const std::string& address = state_.sessions.announced(peer->node);
     const auto is_due = [&] {
-        return !peer->is_removed && !peer->address.empty() && neighbour(peer->node) == nullptr &&
+        return !peer->is_removed && !address.empty() && neighbour(peer->node) == nullptr &&
                !state_.sessions.is_cut(peer->node);
     };
     const auto is_dialled = [&](const target_status& each) {
-        return each.address == peer->address || each.name == peer->address;
+        return is_at(each, address);
     };
     // If both nodes dialled at once, one session would replace the other.
     const int delay = state_.who.self.node < peer->node ? 1 : 4;
@@ -118,23 +120,22 @@ net::task<> router::keep_direct(member_ptr peer) {
         if (!is_due() || std::ranges::any_of(seeds_.status(), is_dialled)) {
             continue;
         }
-        const std::string failure = co_await dial(peer);
+        const std::string failure = co_await dial(peer, address);
         if (!failure.empty()) {
             state_.loop.log(
                 last_failure.empty() ? net::log_level::info : net::log_level::debug, session_component,
                 "dial_failed",
-                fmt::format("no direct link to node {} at {}, retrying: {}", peer->node, peer->address,
-                            failure),
-                {{"node", state_.who.self.node}, {"address", peer->address}, {"reason", failure}});
+                fmt::format("no direct link to node {} at {}, retrying: {}", peer->node, address, failure),
+                {{"node", state_.who.self.node}, {"address", address}, {"reason", failure}});
         }
         last_failure = failure;
     }
 }
 
-net::task<std::string> router::dial(member_ptr peer) {
+net::task<std::string> router::dial(member_ptr peer, std::string address) {
     std::string failure;
     try {
-        const std::vector<net::endpoint> found = co_await net::resolve_address(peer->address);
+        const std::vector<net::endpoint> found = co_await net::resolve_address(address);
         for (const net::endpoint& each : found) {
             const dial_result result = co_await opener_.connect_to(peer->node, each);
             if (neighbour(peer->node) != nullptr) {
@@ -320,7 +321,7 @@ std::string router::address_of(node_id node) const {
             return each.address;
         }
     }
-    return members_.at(node)->address;
+    return state_.sessions.announced(node);
 }
 
 } // namespace phoenix::replication

@@ -60,7 +60,6 @@ public:
 private:
     struct member {
         node_id node = 0;
-        std::string address = {};
         bool is_removed = false;
         /// True from a round of probes until its first answer.
         bool is_probing = false;
@@ -87,7 +86,7 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, router* self);
     void follow(const member_ptr& added);
     [[nodiscard]] net::task<> keep_direct(member_ptr peer);
-    [[nodiscard]] net::task<std::string> dial(member_ptr peer);
+    [[nodiscard]] net::task<std::string> dial(member_ptr peer, std::string address);
     [[nodiscard]] net::task<> keep_linked(member_ptr peer);
     void probe(member& target);
     void serve_as_relay(node_id sender, codec::route message);

@@ -8,17 +8,23 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
+#include "transport/backoff.hpp"
 #include "transport/session_constants.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <exception>
 #include <utility>
 
 namespace phoenix::replication {
 
 namespace {
+
+/// A move counts as failed if the link needs a relay again within `hold_down_max`.
+constexpr net::nanoseconds hold_down_min = std::chrono::seconds(4);
+constexpr net::nanoseconds hold_down_max = std::chrono::minutes(1);
 
 /// True if a session has ended because its data was altered or invalid, or because a certificate is no longer accepted.
 [[nodiscard]] bool is_alarming(const std::exception_ptr& end) {
@@ -72,6 +78,15 @@ private:
     std::unique_ptr<session> talk_;
 };
 
+void session_host::hold_down::relayed(net::monotonic_time now) noexcept {
+    if (const net::monotonic_time moved = std::exchange(moved_at, net::monotonic_time::min());
+        moved != net::monotonic_time::min()) {
+        const bool has_failed = now - moved < hold_down_max;
+        pause = has_failed ? std::max(hold_down_min, doubled(pause, hold_down_max)) : net::nanoseconds(0);
+        until = net::later(now, pause);
+    }
+}
+
 net::task<greeting> session_host::open(frame_stream& frames, link_route route, std::size_t secret) {
     std::optional<crdt::replica_id> claim;
     const scope_exit release([&] {
@@ -80,13 +95,19 @@ net::task<greeting> session_host::open(frame_stream& frames, link_route route, s
         }
     });
     std::uint64_t movable = 0;
+    session_id earlier{};
     const handshaker::admission admit = [&](const crdt::replica_id& peer) {
         std::optional<handshake_refused> refusal = state_.sessions.check(peer, route);
         const session* const present = state_.sessions.find(peer);
         // A silent relay might never deliver the rest of its data.
         if (route.relay == 0 && present != nullptr && present->relay() != 0 && !present->is_silent()) {
             movable = present->peer().session_number;
+            if (!refusal && state_.loop.now() < holds_[peer.node].until) {
+                refusal.emplace(close_reason::replaced, "the direct path has failed soon after its last use, "
+                                                        "so the link stays with its relay for a while");
+            }
         }
+        earlier = present != nullptr ? present->id() : session_id{};
         if (refusal || route.relay != 0 || (route.side == handshake::side::acceptor && movable == 0)) {
             return refusal;
         }
@@ -105,7 +126,11 @@ net::task<greeting> session_host::open(frame_stream& frames, link_route route, s
     const net::endpoint local = state_.address.is_undecided() ? local_end_of(frames) : net::endpoint();
     frames.set_recorder(state_.recorder, route.address);
     greeting met = co_await handshaker_.greet(frames, route.side, secret, admit, movable_session);
-    if (met.welcomed) {
+    const session* const present = met.welcomed ? state_.sessions.find(met.peer) : nullptr;
+    if (route.relay != 0 && present != nullptr && present->relay() == 0 && present->id() != earlier) {
+        // The peer gives up the detour for this session, too.
+        met.refusal.emplace(close_reason::replaced, "a direct connection has overtaken the relayed one");
+    } else if (met.welcomed) {
         if (!met.welcomed->is_admin_client() && state_.address.learn(local)) {
             state_.handler.targets_changed();
         }
@@ -132,6 +157,7 @@ std::optional<handshake_refused> session_host::move(frame_stream frames, const s
                     present->relay(), route.address),
         {{"node", state_.who.self.node}, {"peer", peer.replica.node}, {"address", route.address}});
     present->move_to(std::move(frames), route);
+    holds_[peer.replica.node].moved_at = state_.loop.now();
     state_.refusals.erase(peer.replica.node);
     state_.handler.targets_changed();
     return std::nullopt;
@@ -172,6 +198,9 @@ std::optional<handshake_refused> session_host::admit(session& added, const link_
         return handshake_refused(close_reason::protocol_violation, e.what());
     }
     continue_counts(added);
+    if (route.relay != 0) {
+        holds_[peer.node].relayed(state_.loop.now());
+    }
     state_.refusals.erase(peer.node);
     // This may be the node that failed before it named itself. If not, that node is listed again at its next attempt.
     state_.refusals.erase(0);

@@ -21,6 +21,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <exception>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -74,7 +75,19 @@ private:
         session::traffic total;
     };
 
+    /// A direct path can pass the handshake and then stall, as with a wrong MTU. Without a pause that grows, it would
+    /// displace the working relay again and again.
+    struct hold_down {
+        net::monotonic_time moved_at = net::monotonic_time::min();
+        net::nanoseconds pause{0};
+        /// No session moves before this time.
+        net::monotonic_time until = net::monotonic_time::min();
+
+        void relayed(net::monotonic_time now) noexcept;
+    };
+
     mesh_state& state_;
+    std::map<node_id, hold_down> holds_;
     handshaker& handshaker_;
     /// The processes with which a direct connection is past its check, if it was dialled or would move a session. Other
     /// such connections are refused, since the two ends could otherwise choose different ones.

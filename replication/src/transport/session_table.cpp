@@ -135,7 +135,6 @@ bool session_table::erase(const session& gone, std::string why, std::optional<cl
     add_session(node.past.ended, gone);
     node.past.last_reason = reason;
     node.past.last_rank = ++ended_sessions_;
-    node.has_second_route = false;
     node.notify();
     check_invariants();
     return true;
@@ -186,23 +185,18 @@ bool session_table::has_several_addresses(node_id node) const noexcept {
     return found != nodes_.end() && found->second.has_several_addresses;
 }
 
-net::task<> session_table::while_only_route(crdt::replica_id peer, std::string address) {
+void session_table::note_address(const crdt::replica_id& peer, const std::string& address) {
     known_node& known = nodes_[peer.node];
     known.has_several_addresses =
         known.incarnation == peer.incarnation && (known.has_several_addresses || known.address != address);
     known.incarnation = peer.incarnation;
     known.address = address;
-    while (!known.has_second_route) {
-        const session* const present = find(peer);
-        if (!has_direct(peer) || present->side() != handshake::side::dialer) {
-            break;
-        }
-        if (present->address() == address) {
-            co_await known.changed.wait();
-        } else {
-            known.has_second_route = true;
-            known.notify();
-        }
+}
+
+void session_table::set_announced(node_id node, const std::string& address) {
+    if (known_node& known = nodes_[node]; known.announced != address) {
+        known.announced = address;
+        known.notify();
     }
 }
 

@@ -68,7 +68,7 @@ public:
     /// The number of sessions, without those of clients and admin clients.
     [[nodiscard]] std::size_t peers() const noexcept { return peers_; }
 
-    /// True if while_only_route() has recorded more than one address for the latest process of this node.
+    /// True if note_address() has recorded more than one address for the latest process of this node.
     [[nodiscard]] bool has_several_addresses(node_id node) const noexcept;
 
     /// Returns a refusal if a connection to `peer` must not become a session.
@@ -99,7 +99,7 @@ public:
 
     [[nodiscard]] bool has_direct(const crdt::replica_id& process) const noexcept;
 
-    /// Waits until a session with the node ends, its link is cut or restored, or notify() is called.
+    /// Waits until a session with the node ends, its link is cut or restored, its address changes, or notify() is called.
     [[nodiscard]] net::event::awaiter until_changed(node_id node) { return nodes_[node].changed.wait(); }
 
     void notify(node_id node) noexcept;
@@ -107,9 +107,13 @@ public:
     /// Waits until there is no direct session with the process and the link to its node is not cut.
     [[nodiscard]] net::task<> until_missing(crdt::replica_id peer);
 
-    /// Records that `address` has led to `peer`. Then waits as long as the session with `peer` uses a connection that
-    /// was dialled to this address, and no other address has led to `peer`.
-    [[nodiscard]] net::task<> while_only_route(crdt::replica_id peer, std::string address);
+    /// Records that `address` has led to `peer`.
+    void note_address(const crdt::replica_id& peer, const std::string& address);
+
+    /// The address that a member has announced; empty if there is none.
+    [[nodiscard]] const std::string& announced(node_id node) { return nodes_[node].announced; }
+
+    void set_announced(node_id node, const std::string& address);
 
 private:
     struct known_node {
@@ -117,9 +121,8 @@ private:
         std::uint64_t heals = 0;
         std::string last_end;
         history past;
-        /// True if this node has dialled the present session, and a further address has led to the same peer.
-        bool has_second_route = false;
-        /// The arguments of the last call of while_only_route().
+        std::string announced;
+        /// The arguments of the last call of note_address().
         std::uint64_t incarnation = 0;
         std::string address;
         bool has_several_addresses = false;

@@ -336,6 +336,20 @@ BOOST_AUTO_TEST_CASE(the_death_of_a_relay_costs_one_reconnection) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_direct_path_that_keeps_stalling_after_its_handshake_is_tried_less_and_less_often) {
+    routed_lab lab(3);
+    BOOST_TEST_REQUIRE(lab.cut_and_await_relay() == 3);
+    int moves = 0;
+    for (const net::nanoseconds end = lab.world.elapsed() + 3min; lab.world.elapsed() < end; ++moves) {
+        lab.world.heal(*lab[1].machine, *lab[2].machine);
+        BOOST_TEST_REQUIRE(lab.world.run_until([&] { return lab[1].way_to(2) == 0; }, 70s));
+        lab.world.run_for(50ms);
+        lab.world.cut(*lab[1].machine, *lab[2].machine);
+        BOOST_TEST_REQUIRE(lab.await_relay(0, 5s) == 3);
+    }
+    BOOST_TEST(moves <= 7);
+}
+
 BOOST_AUTO_TEST_CASE(a_neighbour_that_cannot_be_dialled_is_passed_over) {
     for (std::uint64_t seed = 1; seed <= 6; ++seed) {
         routed_lab lab(4, seed);

@@ -99,7 +99,7 @@ enum class tls_mode : std::uint8_t {
 
 /// Applies to links without TLS. It costs 24 bytes for each frame, and for each further 16 KiB of a large one.
 enum class frame_authentication : std::uint8_t {
-    off,       ///< a relay between two nodes can change their data
+    off,       ///< anyone between two nodes can change their data
     preferred, ///< used unless the peer has turned it off
     required,  ///< such peers are refused
 };

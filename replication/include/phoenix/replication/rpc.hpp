@@ -5,7 +5,7 @@
 //   const result<std::uint64_t> price = co_await node.rpc().call(2, quote, "tea", 100ms);
 //   price.throw_if_failed();
 //
-// A handler runs at most once for each call: nothing is repeated, and nothing is relayed. Only members can call a
+// A handler runs at most once for each call: nothing is repeated. Only members can call a
 // method; clients and admin clients cannot. Use this class only on the loop's thread, before or during node::run().
 #pragma once
 

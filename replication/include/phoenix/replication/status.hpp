@@ -661,7 +661,7 @@ struct member_lag {
 ///   // node 4 is 12 changes and 3.4 s behind (unreachable)
 ///
 /// The figures come from the reports that nodes exchange anyway, so a member looks behind until its report has arrived:
-/// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used. If a report is pending
+/// about 20 ms. An idle cluster has no lag, and no clock of another machine is used. If a report is pending
 /// (member_lag::is_report_pending), node_admin::lag() asks for it, so that a later call has the answer.
 struct cluster_lag {
     /// The id of the node from which the cluster is seen.

@@ -434,6 +434,9 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
         while (!discarding().empty() && group->context().loop.now() < deadline) {
             co_await net::sleep_for(group->context().options.group.heartbeat_interval());
         }
+        if (discarding().empty()) {
+            co_return; // a former leader may have sent the fatal entry again by now
+        }
     }
     co_await group->wait_while(discarding, "discarding", timeout);
 }

@@ -366,6 +366,10 @@ void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const 
     if ((peer.features & codec::feature::no_presence) == 0 &&
         frames_.frame_bytes_max >= codec::presence_frame_bytes_min) {
         links_.emplace(link, link_state{.peer = peer, .needs_heartbeat = own_entries().version() > 0});
+        // Otherwise, publications would miss the subscribers there until the first heartbeat.
+        if (const auto known = owners_.find(peer.replica); known != owners_.end() && known->second.is_alive) {
+            known->second.link = link;
+        }
         has_work_ = true;
     }
 }

@@ -1,7 +1,7 @@
 // The subscriptions of this node, and those of other nodes as presence shows them.
 //
 // Each topic with subscribers is a presence entry of their node. Its room is a prefix and the topic's name, and its
-// value is the number of subscriptions. So subscriptions spread through partial meshes, and end with their process.
+// value is the number of subscriptions. So subscriptions end with their process.
 // Not thread-safe.
 #pragma once
 

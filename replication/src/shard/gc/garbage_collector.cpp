@@ -63,7 +63,8 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     if (is_open()) {
         next_tick_ = std::min(next_tick_, despite_full_disk(objects_, [&] { return expiry_.serve(now); }));
         if (members_.is_cluster()) {
-            if (check_due_ <= now) [[unlikely]] {
+            if (check_due_ <= now ||
+                (check_due_ == net::no_deadline && expired_early_ != expiry_.expired_early())) [[unlikely]] {
                 check_absences(now, out);
             }
             next_tick_ = std::min(next_tick_, check_due_);
@@ -112,11 +113,19 @@ std::vector<node_id> garbage_collector::absent() const {
 
 void garbage_collector::check_absences(net::monotonic_time now, protocol_output& out) {
     check_unknown_nodes(out);
-    const std::vector<node_id> nodes = absent();
+    std::vector<node_id> nodes = absent();
     census_.count_expired(!nodes.empty() || named_nodes_);
     // The pressure may come and go between two checks. The sweepers of placed shards are not counted here.
     const bool has_expired =
         std::exchange(expired_early_, expiry_.expired_early()) != expiry_.expired_early();
+    if (nodes.empty() && has_expired) {
+        // Two other members may lack their link to each other.
+        nodes = delta_.others().other_members();
+        std::erase_if(nodes, [this](node_id node) {
+            const known_peer* const known = delta_.others().find_latest(node);
+            return known != nullptr && std::min(known->joined_us, known->stable_us) > delta_.times().stable();
+        });
+    }
     const bool is_early =
         !nodes.empty() && (has_expired || (census_.is_pressed() && census_.expired_bytes() > 0 &&
                                            expiry_.due_time() > delta_.times().stable()));

@@ -30,7 +30,7 @@ ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, 
 // --- Links.
 
 peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
-    guard_.check_node(peer, peer);
+    guard_.check_peer(peer);
     dependents_.reserve(links_.size() + 1);
     peer_link& made = links_.try_emplace(link, link, peer).first->second;
     agenda_.add(made);

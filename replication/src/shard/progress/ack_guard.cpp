@@ -66,16 +66,12 @@ void ack_guard::record_rival(std::uint64_t incarnation, std::uint64_t time_us) n
     }
 }
 
-void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const {
-    check_incarnation(from, replica);
-    if (replica.node == 0) {
-        throw_error(errc::protocol_violation,
-                    "node " + to_string(from) + " reported node 0: expected an id of at least 1");
-    }
-    if (others_.peers().find(replica.node) == nullptr && others_.peers().all().size() >= options_.nodes_max) {
+void ack_guard::check_peer(const crdt::replica_id& peer) const {
+    check_incarnation(peer, peer);
+    if (others_.peers().find(peer.node) == nullptr && others_.peers().all().size() >= options_.nodes_max) {
         throw_error(errc::limit_exceeded,
-                    fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)",
-                                to_string(from), replica.node, options_.nodes_max));
+                    fmt::format("adding node {}: expected at most {} other nodes (nodes_max)", peer.node,
+                                options_.nodes_max));
     }
 }
 

@@ -47,7 +47,7 @@ public:
     void check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const;
 
     /// Checks the identity of a node, and that adding the node does not exceed ack_options::nodes_max.
-    void check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const;
+    void check_peer(const crdt::replica_id& peer) const;
 
     static void check_time(const crdt::replica_id& from, std::uint64_t time_us);
 

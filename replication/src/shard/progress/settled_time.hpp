@@ -6,7 +6,7 @@
 // Some acks contain the sender's time: once the receiver has joined all batches that were reported until then, it has
 // everything that the sender had at that time. A node remembers the latest such time of every other member. The earliest
 // of these is its *settled time*, which it reports in turn. The earliest settled time of all members is the *stable
-// time*. So both stand still while a member has no link to this node.
+// time*. So it stands still while any two members have no link.
 //
 // All times are in microseconds since 1970, and 0 if unknown. Not thread-safe.
 #pragma once

@@ -412,6 +412,20 @@ BOOST_AUTO_TEST_CASE(a_type_that_needs_all_members_refuses_writes_at_the_limit_a
     BOOST_TEST(refusal_of(here[1]) == "");
 }
 
+BOOST_AUTO_TEST_CASE(an_early_expiry_is_logged_even_if_only_two_other_members_lack_their_link) {
+    cluster here(3, [](node_options& options) {
+        with_limit(options);
+        options.tuning.session.splices_max = 0;
+    });
+    here.cut_link(2, 3);
+    store(here[1], "page", 1UL << 20, 1s);
+    unstable::set_memory_gauge(*here[1], [] { return 15UL << 20; });
+    here.world.run_for(40s);
+    here.press(1);
+    BOOST_TEST_REQUIRE(here.gc(1).early_expirations == 1U);
+    BOOST_TEST(here[1].has_said("expiry goes on without node"));
+}
+
 BOOST_AUTO_TEST_CASE(only_a_write_that_finds_the_memory_nearly_full_causes_an_early_expiry) {
     cluster here(3, with_limit);
     here.world.kill(here.machine(3));

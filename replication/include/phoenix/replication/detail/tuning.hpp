@@ -84,7 +84,7 @@ struct ack_options {
     /// turns takes n^2 times `interval`, and at most `repeat_interval`.
     std::size_t links_per_turn = 8;
 
-    /// Maximum number of other nodes. If a peer reports more nodes, its link is closed.
+    /// Maximum number of other nodes. A link that would exceed it is closed.
     std::size_t nodes_max = 1024UL * 1024;
 
     /// Maximum number of replicas (incarnations of nodes) that have ever made a batch. If a peer reports more replicas,
