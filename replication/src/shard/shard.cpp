@@ -387,6 +387,11 @@ void shard::end_loading() {
     if (members_.list().is_cluster()) {
         clocks_.judge(loop_.now());
     }
+    if (!members_.list().is_cluster() && disk_ && !disk_->is_filled()) {
+        // A repair can leave changes whose batches are lost. Until they are published, the copy passes no barrier, and
+        // so confirms no write. It has heard the other copies by now, and still waits for batches that they have.
+        delta_.rejoin().uncovered().stop_waiting(loop_.now());
+    }
     has_loaded_.set();
     if (!life_.awaited().empty()) {
         ++lenient_starts_;

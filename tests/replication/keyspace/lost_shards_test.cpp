@@ -638,6 +638,40 @@ BOOST_AUTO_TEST_CASE(a_repair_reopens_the_only_copy_even_if_nothing_of_it_is_lef
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_repaired_copy_does_not_wait_for_the_batches_of_its_lost_snapshot) {
+    losing_lab here(member_kind::gossiped, 1, true);
+    here[4].options.tuning.durability.snapshot_after_bytes = 1;
+    here.restart_all();
+    const auto list_snapshots = [&] {
+        std::vector<net::sim::stored_file> files = here.world.list_files(here.machine(4), "/objects");
+        std::erase_if(files, [](const auto& each) { return each.path.find("shard-") == std::string::npos; });
+        return files;
+    };
+    // Each snapshot must have the first batches of the present incarnation.
+    const std::vector<net::sim::stored_file> first = list_snapshots();
+    const auto is_unchanged = [&](const net::sim::stored_file& file) {
+        return std::ranges::any_of(first, [&](const auto& each) {
+            return each.path == file.path && each.used_bytes == file.used_bytes;
+        });
+    };
+    BOOST_TEST_REQUIRE(!first.empty());
+    for (int round = 0; std::ranges::any_of(list_snapshots(), is_unchanged); ++round) {
+        BOOST_TEST_REQUIRE(round < 100);
+        BOOST_TEST_REQUIRE(here.write_all() == losable_keys);
+    }
+    // Only the journal has these batches. Without the snapshots, they follow a gap.
+    BOOST_TEST_REQUIRE(here.write_all() == losable_keys);
+    here.switch_off({4});
+    for (const net::sim::stored_file& file : list_snapshots()) {
+        here.world.damage_file(here.machine(4), {file.path});
+    }
+    here[4].prepare = repair_objects;
+    here.start_machines();
+    here.world.run_for(2s);
+    BOOST_TEST(here.read_all(2).found == losable_keys);
+    here.expect_recovery();
+}
+
 BOOST_AUTO_TEST_CASE(a_cache_and_a_cluster_without_survivors_begin_anew) {
     for (const member_kind kind : {member_kind::gossiped, member_kind::raft}) {
         for (const bool is_cache : {false, true}) {

@@ -285,7 +285,9 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_up
     const std::uint64_t type = later.ids().front();
     send(1, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {type}}}}));
-    send(1, batch(type));
+    injector.send(1, batch(type));
+    // Node 3 dies before a closing covers the batch. After one, a newcomer would need a transfer instead.
+    await([&] { return two->status().has.at({3, 1}) == 1; }, 100ms);
     add_type(one.types);
     restart_others();
     BOOST_TEST_REQUIRE(one.is_running());
@@ -297,6 +299,28 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_up
     add_type(newcomer.types);
     world.run_for(1s);
     BOOST_TEST(newcomer.has_said("with an invalid entry"));
+    BOOST_TEST(!newcomer.has_said("ended"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_newcomer_loads_although_a_closing_covers_an_invalid_entry, buggy_trio) {
+    const auto add_type = [](type_registry& types) {
+        types.add<crdt::or_set<std::uint64_t>>("numbers");
+    };
+    type_registry later;
+    add_type(later);
+    const std::uint64_t type = later.ids().front();
+    send(1, codec::encode(
+                codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {type}}}}));
+    send(1, batch(type));
+    add_type(one.types);
+    restart_others();
+    // Node 2 withholds the batch, and its transfer would be incomplete. So the newcomer must turn to node 1.
+    test_node& newcomer = add(options(4, {"10.0.0.2:7000"}));
+    add_type(newcomer.types);
+    world.run_for(1s);
+    BOOST_TEST(!newcomer->is_loading());
+    BOOST_TEST(newcomer->open<words>("words")->contains("first"));
+    BOOST_TEST(!newcomer.has_said("with an invalid entry"));
     BOOST_TEST(!newcomer.has_said("ended"));
 }
 
