@@ -24,6 +24,9 @@ namespace {
 /// The number of peers that get a probe in one round. The next round continues with others.
 constexpr std::size_t probes_max = 8;
 
+/// For each time that this many members are absent, the longest pause between two attempts grows by its usual length.
+constexpr std::int64_t absent_members_few = 16;
+
 /// Returns the text of the present exception, unless that is a cancellation.
 [[nodiscard]] std::string message_unless_canceled() {
     if (net::loop::is_cancellation(std::current_exception())) {
@@ -116,7 +119,7 @@ net::task<> router::keep_direct(member_ptr peer) {
         if (state_.loop.now() - began >= options.longest_pause) {
             pauses.reset();
         }
-        co_await net::sleep_for(pauses.next());
+        co_await net::sleep_for(spaced(pauses.next()));
         if (!is_due() || std::ranges::any_of(seeds_.status(), is_dialled)) {
             continue;
         }
@@ -168,7 +171,7 @@ net::task<> router::keep_linked(member_ptr peer) {
         }
         const session* const quiet = state_.sessions.find(peer->node);
         const net::nanoseconds grace = quiet != nullptr ? quiet->grace() : net::nanoseconds(0);
-        co_await net::sleep_for(std::max(pauses.next(), grace));
+        co_await net::sleep_for(std::max(spaced(pauses.next()), grace));
         // In a storm, links are late because nodes are overloaded. Detours would add to that load.
         const net::monotonic_time now = state_.loop.now();
         if (!peer->is_removed && lacks_link(peer->node) && now >= peer->busy_until &&
@@ -299,6 +302,13 @@ net::task<> router::open_detour(member_ptr peer, link_route route, digest256 tic
                          {"relay", route.relay},
                          {"reason", failure}});
     }
+}
+
+net::nanoseconds router::spaced(net::nanoseconds pause) const noexcept {
+    // A member that returns dials by itself. So a long list of dead ones need not keep this node busy.
+    const auto absent =
+        static_cast<std::int64_t>(members_.size() - std::min(members_.size(), state_.sessions.peers()));
+    return 2 * pause > state_.options.longest_pause ? pause * (1 + absent / absent_members_few) : pause;
 }
 
 bool router::lacks_link(node_id node) const noexcept {

@@ -93,6 +93,8 @@ private:
     void serve_as_end(node_id via, codec::route message);
     [[nodiscard]] net::task<> open_detour(member_ptr peer, link_route route, digest256 ticket);
 
+    /// Returns a pause of a backoff, lengthened if it is the longest one, and many members are absent.
+    [[nodiscard]] net::nanoseconds spaced(net::nanoseconds pause) const noexcept;
     [[nodiscard]] bool lacks_link(node_id node) const noexcept;
     /// Returns the direct session with a member; null if there is none.
     [[nodiscard]] session* neighbour(node_id node) const noexcept;

@@ -621,12 +621,12 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
         lead_to(first_node(), 5s);
         BOOST_TEST(two.is_linked(1), wrong);
 
-        // If the address keeps its new meaning, the node returns to one check in a minute. It checks both addresses
-        // that lead to node 3.
+        // If the address keeps its new meaning, the node returns to one check in a minute. It checks both addresses,
+        // since no member has announced them.
         lead_to(net::endpoint::parse(wrong), 3min);
         const std::uint64_t dialled = two->status().sessions.dialled;
         here.world.run_for(3min);
-        BOOST_TEST(two->status().sessions.dialled - dialled <= (contains(wrong, ".3:") ? 6U : 3U));
+        BOOST_TEST(two->status().sessions.dialled - dialled <= 6U);
     }
 }
 

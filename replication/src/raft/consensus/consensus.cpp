@@ -578,7 +578,9 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     // lacks one cannot win, and then overwrite it.
     const bool is_complete = log_.is_covered_by(request.last, request.last_term);
     if (request.is_pre_vote) {
-        const bool is_granted = !is_refused && is_complete && from.term > vote().term;
+        // On a long link, the promise ends before a leader that this member has just woken can answer.
+        const bool expects_leader = leader_ && !request.is_transfer && timer_.silence(now) < timer_.timeout();
+        const bool is_granted = !is_refused && !expects_leader && is_complete && from.term > vote().term;
         if (is_granted) {
             yield_to(now, from.from, request);
         }

@@ -25,6 +25,8 @@ public:
         random_part_ = random_part;
     }
 
+    [[nodiscard]] net::nanoseconds timeout() const noexcept { return timeout_; }
+
     /// The length of a promise: the initial timeout. It is fixed, since the leader and the next process must know it.
     [[nodiscard]] net::nanoseconds promise() const noexcept { return promise_; }
 
