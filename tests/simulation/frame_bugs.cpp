@@ -160,8 +160,8 @@ std::vector<std::byte> frame_bugs::alter(const std::string& kind, std::span<cons
         const std::uint64_t right = fields.get(chosen);
         const frame_lie lie{original,   fields, found.field,
                             chosen.row, right,  mistaken(right, chosen.width, found.mistake)};
-        if (lie.wrong != right && !lie.forges_content() && !lie.forges_removal() ||
-            lie.forges_origin() && !lie.misleads_raft()) {
+        if (lie.wrong != right && !lie.forges_content() && !lie.forges_removal() && !lie.forges_origin() &&
+            !lie.misleads_raft()) {
             record(kind, found.field + "[" + std::to_string(chosen.row) + "]", right, lie.wrong);
             fields.set(chosen, lie.wrong);
             return fields.encode();
